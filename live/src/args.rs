@@ -26,8 +26,8 @@ pub(crate) struct Args {
     /// Members of the cluster, comma-separated
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// The user root; where authentication is off it is added, and removed at the end. Other users of this machine see what is
-    /// typed: a variable keeps the password to itself
+    /// Credentials of root; if authentication is off, root is added and removed at the end. Prefer the variable: other local
+    /// users can see the command line
     #[arg(
         long,
         env = "GATEHOUSE_USER",
@@ -35,19 +35,19 @@ pub(crate) struct Args {
         value_name = "root:PASSWORD"
     )]
     user: String,
-    /// Authority of the members' certificates
+    /// CA certificates that verify the members
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
-    /// Certificate to show them
+    /// Client certificate
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
     /// Its private key
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
-    /// Longest time; scenarios are repeated until it is over, and run once without it
+    /// Time limit; scenarios repeat until it ends. Without it, each runs once
     #[arg(long, value_name = "M", value_parser = minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Number of the first plan; the next ones have the next numbers
+    /// Seed of the first plan; each further plan adds 1
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
     /// Shell command for a fault: kill and restart, pause and resume, partition and heal; $MEMBER is the member's number and

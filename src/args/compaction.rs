@@ -31,9 +31,9 @@ pub(super) struct CompactionArgs {
 /// What a retention counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Mode {
-    /// Time: what was the state within it can be read.
+    /// Keep the history of a period of time.
     Periodic,
-    /// Revisions.
+    /// Keep a number of revisions.
     Revision,
 }
 

@@ -68,7 +68,7 @@ pub(crate) enum LogLevel {
 pub(crate) enum LogFormat {
     /// Text for people.
     Console,
-    /// An object with the names that etcd gives its parts.
+    /// One JSON object per line, with etcd's field names.
     Json,
 }
 

@@ -171,8 +171,8 @@ pub(crate) struct Args {
           value_parser = progress_interval)]
     watch_progress_notify_interval: Duration,
 
-    /// Earlier version that this member stands for, such as 0.1: as long as it does, the cluster gets no higher one, and members of that
-    /// version can join.
+    /// Act as this earlier version, such as 0.1, so that the cluster version does not rise and members of that version can
+    /// join.
     #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = emulated)]
     emulated_version: Option<Version>,
 
@@ -198,7 +198,7 @@ struct ReadBefore {
 /// Whether the cluster is being created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ClusterState {
-    /// All members start for the first time, or again.
+    /// Start a new cluster, or restart one of its members.
     New,
     /// The member joins others that run already.
     Existing,

@@ -32,7 +32,7 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_CERT_FILE", value_name = "FILE")]
     cert_file: Option<PathBuf>,
 
-    /// Its private key.
+    /// Private key for --cert-file.
     #[arg(long, env = "ETCD_KEY_FILE", value_name = "FILE")]
     key_file: Option<PathBuf>,
 
@@ -40,8 +40,7 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,
 
-    /// Certificates of clients that their authority has taken back, as revocation lists in PEM or one in DER; read again when it is
-    /// renewed.
+    /// Revocation lists for client certificates, several in PEM or one in DER; reloaded when the file changes.
     #[arg(long, env = "ETCD_CLIENT_CRL_FILE", value_name = "FILE")]
     client_crl_file: Option<PathBuf>,
 
@@ -60,16 +59,15 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_PEER_CERT_FILE", value_name = "FILE")]
     peer_cert_file: Option<PathBuf>,
 
-    /// Its private key.
+    /// Private key for --peer-cert-file.
     #[arg(long, env = "ETCD_PEER_KEY_FILE", value_name = "FILE")]
     peer_key_file: Option<PathBuf>,
 
-    /// Authority whose certificates other members must have.
+    /// CA certificates that must have signed the certificates of other members.
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
 
-    /// Certificates of other members that their authority has taken back, as revocation lists in PEM or one in DER; read again when
-    /// it is renewed.
+    /// Revocation lists for peer certificates, several in PEM or one in DER; reloaded when the file changes.
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
 
@@ -78,7 +76,8 @@ pub(crate) struct TlsArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_client_cert_auth: bool,
 
-    /// The same for connections between members. They then accept any certificate: everybody who reaches the port counts as a member.
+    /// Generate a self-signed peer certificate. Members then accept any certificate, so anyone who reaches the peer port counts
+    /// as a member.
     #[arg(long, env = "ETCD_PEER_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_auto_tls: bool,

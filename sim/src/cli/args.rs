@@ -60,7 +60,7 @@ pub(crate) enum Command {
     Shrink {
         #[command(flatten)]
         what: Selection,
-        /// Longest time that it takes [default: 1]
+        /// Time limit for shrinking [default: 1]
         #[arg(long, value_name = "M", value_parser = minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
@@ -91,7 +91,7 @@ pub(crate) enum Command {
     /// Looks for every planted bug and says which property found it, and how fast
     #[command(after_help = known_bugs())]
     Bugs(Hunt),
-    /// Makes a page from a stored history, or sums up the results of `fuzz` in a directory
+    /// Makes a page from a stored history, or sums up the results of `run` or `fuzz` in a directory
     Report {
         /// The history, or the directory
         run: PathBuf,
@@ -133,7 +133,7 @@ pub(crate) struct Session {
     /// scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    #[arg(long, value_name = "P", help = profile_help("What the plans are after"), value_parser = profile, default_value = "default")]
+    #[arg(long, value_name = "P", help = profile_help("Kind of plans to draw"), value_parser = profile, default_value = "default")]
     pub(crate) profile: Profile,
     /// Runs the I-th of N equal shares of the seeds
     #[arg(long, value_name = "I/N", value_parser = shard)]
@@ -152,10 +152,10 @@ pub(crate) struct Hunt {
     pub(crate) random: bool,
     #[command(flatten)]
     pub(crate) seeds: Seeds,
-    /// Makes each plan that was found smaller, to tell how many calls it needs
+    /// Shrinks each failing plan and reports how many calls it needs
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
-    /// Longest time for each bug, with --random
+    /// Time limit for each bug, with --random
     #[arg(long, value_name = "M", value_parser = minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
@@ -172,10 +172,10 @@ pub(crate) struct Selection {
     /// A plan file, a scenario's name, or the seed of a drawn plan (or, with --scenario, of that scenario)
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
-    /// The scenario for a bare seed, by name
+    /// Scenario to run if the argument is a seed
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
-    #[arg(long, value_name = "P", help = profile_help("What the plan of a bare seed is after, by default the first"), value_parser = profile, conflicts_with = "scenario")]
+    #[arg(long, value_name = "P", help = profile_help("Kind of plan to draw if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<Profile>,
     /// The seed for a plan file [default: the plan's first]
     #[arg(long, value_name = "N")]

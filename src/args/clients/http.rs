@@ -8,7 +8,7 @@ use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
 /// What is answered over HTTP, and where.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct HttpArgs {
-    /// Where to answer HTTP, comma-separated; --listen-client-urls then speak gRPC alone [default: there as well].
+    /// URLs for HTTP requests, comma-separated; --listen-client-urls then serve only gRPC [default: they serve both].
     #[arg(
         long,
         env = "ETCD_LISTEN_CLIENT_HTTP_URLS",
@@ -36,8 +36,8 @@ pub(in crate::args) struct HttpArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_v2: bool,
 
-    /// Where it is decided what users of the v2 API may do: at the request's place in the log, or at the member that takes it, as in
-    /// etcd, where what has been revoked may go on.
+    /// Where v2 permissions are checked: at the request's log position, or on the receiving member as in etcd, which may still
+    /// honour revoked permissions.
     #[arg(
         long,
         env = "ETCD_V2_AUTH",

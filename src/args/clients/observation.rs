@@ -6,7 +6,7 @@ use gatehouse::config::Extras;
 /// What is told besides logs.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct ObservationArgs {
-    /// How much `/metrics` tells: `extensive` adds how long calls take.
+    /// Detail of `/metrics`: `extensive` adds histograms of call durations.
     #[arg(long, env = "ETCD_METRICS", default_value = "basic")]
     metrics: Extent,
 
@@ -19,9 +19,9 @@ pub(in crate::args) struct ObservationArgs {
 /// How much the metrics tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Extent {
-    /// Everything that costs nothing.
+    /// All metrics except call durations.
     Basic,
-    /// How long calls take, too.
+    /// Also call durations.
     Extensive,
 }
 

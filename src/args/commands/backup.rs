@@ -27,7 +27,7 @@ pub(crate) enum SnapshotCommand {
 pub(crate) struct SaveArgs {
     /// The backup.
     pub(crate) file: PathBuf,
-    /// The member's data.
+    /// Data directory of the stopped member.
     #[arg(long, env = "ETCD_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
 }
@@ -37,7 +37,7 @@ pub(crate) struct SaveArgs {
 pub(crate) enum StatusFormat {
     /// One line for people.
     Simple,
-    /// One object with etcd's names.
+    /// JSON with etcd's field names.
     Json,
     /// Etcd's table.
     Table,

@@ -13,13 +13,13 @@ pub(crate) const POSITION: &str = "gatehouse-mirror/";
 /// Two clusters, and what is copied.
 #[derive(clap::Args, Debug)]
 pub(crate) struct MirrorArgs {
-    /// Members of the cluster that has the keys, comma-separated.
+    /// Endpoints of the source cluster, comma-separated.
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     from: Vec<HttpUrl>,
-    /// Members of the cluster that gets them, comma-separated.
+    /// Endpoints of the destination cluster, comma-separated.
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     to: Vec<HttpUrl>,
-    /// What the keys begin with [default: all keys].
+    /// Copy only keys with this prefix [default: all keys].
     #[arg(
         long,
         value_name = "PREFIX",
@@ -35,7 +35,7 @@ pub(crate) struct MirrorArgs {
         value_name = "NAME:PASSWORD"
     )]
     user: Option<Login>,
-    /// Who reads, if somebody else.
+    /// User for the source cluster, if it differs from the common one.
     #[arg(
         long,
         env = "GATEHOUSE_FROM_USER",
@@ -43,7 +43,7 @@ pub(crate) struct MirrorArgs {
         value_name = "NAME:PASSWORD"
     )]
     from_user: Option<Login>,
-    /// Who writes, if somebody else.
+    /// User for the destination cluster, if it differs from the common one.
     #[arg(
         long,
         env = "GATEHOUSE_TO_USER",
@@ -51,19 +51,19 @@ pub(crate) struct MirrorArgs {
         value_name = "NAME:PASSWORD"
     )]
     to_user: Option<Login>,
-    /// Authority of the certificates that the members of --from have.
+    /// CA certificates that verify the members of --from.
     #[arg(long, value_name = "FILE")]
     from_cacert: Option<PathBuf>,
-    /// Certificate to show them.
+    /// Client certificate for --from.
     #[arg(long, value_name = "FILE", requires = "from_key")]
     from_cert: Option<PathBuf>,
     /// Its private key.
     #[arg(long, value_name = "FILE", requires = "from_cert")]
     from_key: Option<PathBuf>,
-    /// Authority of the certificates that the members of --to have.
+    /// CA certificates that verify the members of --to.
     #[arg(long, value_name = "FILE")]
     to_cacert: Option<PathBuf>,
-    /// Certificate to show them.
+    /// Client certificate for --to.
     #[arg(long, value_name = "FILE", requires = "to_key")]
     to_cert: Option<PathBuf>,
     /// Its private key.
@@ -72,7 +72,7 @@ pub(crate) struct MirrorArgs {
     /// Start although --to already has such keys: delete those that --from does not have, and overwrite those that differ.
     #[arg(long)]
     overwrite: bool,
-    /// Key of --to that says how far the copy is [default: gatehouse-mirror/PREFIX].
+    /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,
     /// Most operations in one transaction: no more than --to allows.

@@ -20,7 +20,7 @@ pub(super) const FLAGS: &[Flag] = &[
     idle("experimental-enable-lease-checkpoint-persist", ALL, Switch, &["true"], LEASES),
     works("experimental-stop-grpc-service-on-defrag", SINCE_5, Switch),
     idle("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Switch, &["true", "false"], "transactions read from one view of the store"),
-    idle("downgrade-check-time", SINCE_6, Time, &["5s"], "--emulated-version keeps a way back"),
+    idle("downgrade-check-time", SINCE_6, Time, &["5s"], "downgrades are not supported; --emulated-version keeps a rollback possible"),
     renamed("experimental-downgrade-check-time", SINCE_5, "downgrade-check-time"),
     works("enable-v2", UNTIL_5, Switch),
     works("v2-auth", OURS, Text),

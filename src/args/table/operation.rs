@@ -16,7 +16,7 @@ pub(super) const FLAGS: &[Flag] = &[
     idle("raft-read-timeout", SINCE_5, Time, &["5s"], RAFT),
     idle("raft-write-timeout", SINCE_5, Time, &["5s"], RAFT),
     works("snapshot-count", ALL, Count),
-    idle("snapshot-catchup-entries", SINCE_6, Count, &["5000"], "the log keeps what --snapshot-count says"),
+    idle("snapshot-catchup-entries", SINCE_6, Count, &["5000"], "the number of retained entries follows from --snapshot-count"),
     renamed("experimental-snapshot-catchup-entries", SINCE_5, "snapshot-catchup-entries"),
     idle("max-snapshots", ALL, Count, &["5"], "there are no snapshot files, only the store"),
     idle("max-wals", ALL, Count, &["5"], "the journal reuses its file"),

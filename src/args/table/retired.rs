@@ -3,7 +3,7 @@
 use super::flag::{ALL, Flag, SINCE_5, UNTIL_5, idle, refused};
 use super::value::Value::{Any, Count, Text};
 
-const V2: &str = "what the v2 API keeps stays where it is";
+const V2: &str = "the server never discards v2 data because of this flag";
 const PROXY: &str = "only --proxy would use it";
 const IGNORED: &str = "etcd takes and ignores it as well";
 
