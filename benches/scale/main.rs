@@ -1,5 +1,5 @@
 //! Large stores in this server and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale -- [keys] [values]
-//! [watches]`.
+//! [watches] [upgrade]`.
 //! Prints what each takes; `docs/performance.md` has the figures.
 
 #![cfg_attr(
@@ -29,6 +29,9 @@ mod keys;
 /// The two servers, as this program needs them.
 #[cfg(not(simulated))]
 mod server;
+/// Stores of an earlier build.
+#[cfg(not(simulated))]
+mod upgrade;
 /// Large values: speed, disk, restarts.
 #[cfg(not(simulated))]
 mod values;
@@ -39,10 +42,11 @@ mod watches;
 #[cfg(not(simulated))]
 fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let parts: [(&str, fn()); 3] = [
+    let parts: [(&str, fn()); 4] = [
         ("keys", keys::measure),
         ("values", values::measure),
         ("watches", watches::measure),
+        ("upgrade", upgrade::measure),
     ];
     let is_named = |name: &str| words.iter().any(|word| word == name);
     let all = !parts.iter().any(|(name, _)| is_named(name));

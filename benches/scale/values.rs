@@ -3,7 +3,8 @@
 use crate::server::Server;
 use std::time::Duration;
 
-const KEYS: usize = 200_000;
+/// Keys of the store, one after the other: the last is a gigabyte.
+const SIZES: [usize; 2] = [200_000, 500_000];
 
 const VALUE_BYTES: usize = 2 << 10;
 
@@ -12,17 +13,21 @@ const LATER: Duration = Duration::from_secs(10);
 
 pub(crate) fn measure() {
     println!(
-        "{:<10} {:>12} {:>12} {:>12}",
-        "server", "keys/s", "disk MiB", "restart s"
+        "{:<10} {:>9} {:>12} {:>12} {:>12}",
+        "server", "keys", "keys/s", "disk MiB", "restart s"
     );
     for mut server in Server::start_both() {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        let took = runtime.block_on(server.fill(0..KEYS, VALUE_BYTES));
-        let rate = KEYS as f64 / took.as_secs_f64();
-        std::thread::sleep(LATER);
-        let disk = server.disk_bytes() >> 20;
-        let restart = server.restart().as_secs_f64();
-        let name = server.name();
-        println!("{name:<10} {rate:>12.0} {disk:>12} {restart:>12.1}");
+        let mut before = 0;
+        for size in SIZES {
+            let runtime = tokio::runtime::Runtime::new().unwrap();
+            let took = runtime.block_on(server.fill(before..size, VALUE_BYTES));
+            let rate = (size - before) as f64 / took.as_secs_f64();
+            before = size;
+            std::thread::sleep(LATER);
+            let disk = server.disk_bytes() >> 20;
+            let restart = server.restart().as_secs_f64();
+            let name = server.name();
+            println!("{name:<10} {size:>9} {rate:>12.0} {disk:>12} {restart:>12.1}");
+        }
     }
 }

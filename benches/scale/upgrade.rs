@@ -1,0 +1,77 @@
+//! A store that an earlier build has filled: how long that build takes to start with it, and how long this one. The variable
+//! `GATEHOUSE_EARLIER` names the earlier program.
+
+use crate::client::block_on;
+use crate::harness::{Cluster, Member, eventually};
+use crate::server::Server;
+use gatehouse::pb::etcdserverpb as pb;
+use std::ffi::OsStr;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::process::Command;
+use std::time::Instant;
+
+/// Keys, and the bytes of each value.
+const STORES: [(usize, usize); 2] = [(1_000_000, 8), (200_000, 2 << 10)];
+
+pub(crate) fn measure() {
+    let Some(earlier) = std::env::var_os("GATEHOUSE_EARLIER") else {
+        println!("upgrade: left out, because GATEHOUSE_EARLIER names no earlier program");
+        return;
+    };
+    println!(
+        "{:>9} {:>12} {:>12} {:>14} {:>14}",
+        "keys", "value bytes", "earlier s", "first start s", "next start s"
+    );
+    for (keys, bytes) in STORES {
+        let mut server =
+            Server::Gatehouse(Cluster::start(1, &["--quota-backend-bytes=16000000000"]));
+        member(&mut server).terminate();
+        std::fs::remove_dir_all(&member(&mut server).data_dir).unwrap();
+        start(&mut server, &earlier);
+        block_on(server.fill(0..keys, bytes));
+        let written = block_on(content(&server));
+        assert_eq!(written.0, keys);
+        member(&mut server).terminate();
+        let before = start(&mut server, &earlier);
+        let [first, next] = [(); 2].map(|()| server.restart().as_secs_f64());
+        assert_eq!(block_on(content(&server)), written, "the store is whole");
+        println!("{keys:>9} {bytes:>12} {before:>12.2} {first:>14.2} {next:>14.2}");
+    }
+}
+
+fn member(server: &mut Server) -> &mut Member {
+    match server {
+        Server::Gatehouse(cluster) => &mut cluster.members[0],
+        Server::Etcd(_) => unreachable!("no etcd is started here"),
+    }
+}
+
+/// Starts the member with another program, and gives the seconds until it answers.
+fn start(server: &mut Server, program: &OsStr) -> f64 {
+    let mut command = Command::new(program);
+    command.args(member(server).command().get_args());
+    let start = Instant::now();
+    member(server).start_as(command);
+    eventually("an answer", || block_on(server.client().get("any")).ok());
+    start.elapsed().as_secs_f64()
+}
+
+/// How many pairs there are, and a hash of them all.
+async fn content(server: &Server) -> (usize, u64) {
+    let (client, mut count, mut hasher) = (server.client(), 0, DefaultHasher::new());
+    // By the first four digits of their places, so that each answer is small.
+    for place in 0..2_000 {
+        let [key, range_end] =
+            [place, place + 1].map(|place| format!("registry/pods/{place:04}").into());
+        let range = pb::RangeRequest {
+            key,
+            range_end,
+            ..Default::default()
+        };
+        for pair in client.range(range).await.unwrap().kvs {
+            count += 1;
+            (pair.key, pair.value, pair.mod_revision).hash(&mut hasher);
+        }
+    }
+    (count, hasher.finish())
+}
