@@ -1,16 +1,15 @@
 //! The beat of raft's logical clock, on the member's own clock, which may run fast or slow.
 
-use crate::platform::{Clock, random_bytes};
-use std::pin::Pin;
+use crate::platform::{Clock, Sleep, random_bytes};
 use std::time::Duration;
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::Instant;
 
 pub(super) struct Ticker {
     clock: Clock,
     period: Duration,
     /// On the member's clock.
     next: Duration,
-    timer: Pin<Box<Sleep>>,
+    timer: Sleep,
 }
 
 impl Ticker {
@@ -24,7 +23,7 @@ impl Ticker {
             clock,
             period,
             next,
-            timer: Box::pin(sleep(first)),
+            timer: Sleep::new(first),
         }
     }
 
@@ -32,7 +31,7 @@ impl Ticker {
     /// burst of them would look like a silent leader.
     pub(super) async fn tick(&mut self) {
         loop {
-            self.timer.as_mut().await;
+            (&mut self.timer).await;
             let now = self.clock.mono();
             let due = now >= self.next;
             if due {
@@ -41,7 +40,6 @@ impl Ticker {
             // The clocks disagree a little; what is left is slept again.
             let left = self.next.saturating_sub(now).min(self.period);
             self.timer
-                .as_mut()
                 .reset(Instant::now() + left.max(Duration::from_micros(1)));
             if due {
                 return;

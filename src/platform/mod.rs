@@ -7,8 +7,8 @@
 
 mod address;
 mod blocking;
-mod clock;
 mod disk;
+mod memory;
 mod net;
 mod own_thread;
 #[cfg(not(simulated))]
@@ -17,10 +17,9 @@ mod random;
 mod read_ahead;
 #[cfg(simulated)]
 mod seeded;
-#[cfg(simulated)]
-mod sim_clock;
 #[cfg(not(simulated))]
 mod stand_back;
+mod time;
 mod traffic;
 mod watched;
 mod workers;
@@ -30,10 +29,10 @@ mod tests;
 
 pub use address::{address_in, addresses_in};
 pub use blocking::blocking;
-pub use clock::{Clock, rfc3339};
 pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};
+pub(crate) use memory::release_memory;
 #[cfg(simulated)]
 pub use net::TlsTexts;
 pub use net::{
@@ -47,10 +46,12 @@ pub use own_thread::spawn_on_own_thread;
 pub use process::ProcessUse;
 pub use random::{random_bytes, random_u64};
 pub use read_ahead::read_ahead;
-#[cfg(simulated)]
-pub use sim_clock::SimClock;
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
+#[cfg(simulated)]
+pub use time::SimClock;
+pub(crate) use time::Sleep;
+pub use time::{Clock, rfc3339};
 pub use traffic::Traffic;
 pub use watched::{Setter, Watched, watched};
 pub use workers::{Background, WorkError, Workers};

@@ -131,7 +131,7 @@ impl Site for World {
     }
 
     fn password(&self, id: &str) -> String {
-        password::password(self.seed, id)
+        password::password(id)
     }
 
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {

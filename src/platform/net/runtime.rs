@@ -1,7 +1,7 @@
 //! What hyper needs of a runtime, on tokio, real or simulated: tasks and timers. hyper-util's own know the real one only.
 
+use crate::platform::Sleep;
 use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 /// hyper's timer over tokio's, real or simulated. Without one, hyper's keepalive panics.
@@ -10,23 +10,12 @@ pub struct Timer;
 
 impl hyper::rt::Timer for Timer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        Box::pin(Sleep(Box::pin(tokio::time::sleep(duration))))
+        Box::pin(Sleep::new(duration))
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
         // hyper measures in std's `Instant`, which the simulation answers with virtual time.
         self.sleep(deadline.saturating_duration_since(Instant::now()))
-    }
-}
-
-/// Boxed once more because the simulated and the real sleep are different types, and neither need be `Unpin`.
-struct Sleep(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
-
-impl Future for Sleep {
-    type Output = ();
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().poll(cx)
     }
 }
 

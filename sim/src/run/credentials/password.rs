@@ -1,16 +1,13 @@
 //! Passwords: plans and histories know ids, members get bytes.
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// How every password of a simulation begins, so that a search can prove that none is in a log, history or report.
 pub const PASSWORD_MARKER: &str = "pw-7f3c-";
 
-/// The password that `id` stands for in the run of `seed`.
-pub(crate) fn password(seed: u64, id: &str) -> String {
-    format!(
-        "{PASSWORD_MARKER}{:016x}",
-        xxh3_64_with_seed(id.as_bytes(), seed)
-    )
+/// The password that `id` stands for. It is the same in every run, so that runs share their bcrypt hashes.
+pub(crate) fn password(id: &str) -> String {
+    format!("{PASSWORD_MARKER}{:016x}", xxh3_64(id.as_bytes()))
 }
 
 #[cfg(test)]
@@ -18,10 +15,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_depends_on_seed_and_id_alone() {
-        assert_eq!(password(1, "old"), password(1, "old"));
-        assert_ne!(password(1, "old"), password(1, "new"));
-        assert_ne!(password(1, "old"), password(2, "old"));
-        assert!(password(1, "old").starts_with(PASSWORD_MARKER));
+    fn a_password_depends_on_its_id_alone() {
+        assert_eq!(password("old"), password("old"));
+        assert_ne!(password("old"), password("new"));
+        assert!(password("old").starts_with(PASSWORD_MARKER));
     }
 }
