@@ -97,6 +97,12 @@ pub enum Observed<'a> {
 pub trait Observer: Send + Sync + 'static {
     /// Takes note of `event`.
     fn observe(&self, event: Observed<'_>);
+
+    /// The member sends its vote for `candidate` in `term`, which it must never forget.
+    fn voted(&self, _term: u64, _candidate: u64) {}
+
+    /// The member starts with this term and this vote from its disk; 0 for no vote.
+    fn recalled(&self, _term: u64, _candidate: u64) {}
 }
 
 /// Watches nothing.

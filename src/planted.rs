@@ -162,11 +162,29 @@ pub enum Bug {
     /// Entries that only newer members understand are proposed while there are older ones. Noticed by P11: an older member stops
     /// before such an entry.
     NewerEntryTooEarly,
+    /// A vote without new entries is sent and not stored. Noticed by P11.
+    VoteNotStored,
+    /// A leader appends a proposal that was forwarded for an earlier term, and that its member proposes again. Noticed by P11.
+    ForwardedInAnyTerm,
+    /// Every leader answers reads without a ReadIndex, as only the sole member of a cluster may. Noticed by LIN or P2 or P3.
+    LeaderReadsAlone,
+    /// A client that waits for a lock is not checked for the permission to write again. Noticed by P19.
+    LockOutlivesPermission,
+    /// A compaction also removes the versions that the next revision replaced. Noticed by LIN or P4.
+    CompactionTooFar,
+    /// A put with `ignore_lease` detaches the key from its lease. Noticed by LIN or P1 or P4.
+    RequestOptionsA,
+    /// A comparison of a range needs the permission for its first key only. Noticed by P12 or P14.
+    RequestOptionsB,
+    /// A watch with `prev_kv` gets deletions without the previous pair. Noticed by P11.
+    RequestOptionsC,
+    /// A progress notification names the next revision instead of the last one. Noticed by P11.
+    RequestOptionsD,
 }
 
 impl Bug {
     /// Every switch, in the order of the kill table.
-    pub const ALL: [Bug; 69] = [
+    pub const ALL: [Bug; 78] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -236,6 +254,15 @@ impl Bug {
         Bug::V2DecidedByReceiver,
         Bug::BlankVotesAtOnce,
         Bug::NewerEntryTooEarly,
+        Bug::VoteNotStored,
+        Bug::ForwardedInAnyTerm,
+        Bug::LeaderReadsAlone,
+        Bug::LockOutlivesPermission,
+        Bug::CompactionTooFar,
+        Bug::RequestOptionsA,
+        Bug::RequestOptionsB,
+        Bug::RequestOptionsC,
+        Bug::RequestOptionsD,
     ];
 
     /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
@@ -310,6 +337,15 @@ impl Bug {
             Bug::V2DecidedByReceiver => "v2-decided-by-receiver",
             Bug::BlankVotesAtOnce => "blank-votes-at-once",
             Bug::NewerEntryTooEarly => "newer-entry-too-early",
+            Bug::VoteNotStored => "vote-not-stored",
+            Bug::ForwardedInAnyTerm => "forwarded-in-any-term",
+            Bug::LeaderReadsAlone => "leader-reads-alone",
+            Bug::LockOutlivesPermission => "lock-outlives-permission",
+            Bug::CompactionTooFar => "compaction-too-far",
+            Bug::RequestOptionsA => "request-options/a",
+            Bug::RequestOptionsB => "request-options/b",
+            Bug::RequestOptionsC => "request-options/c",
+            Bug::RequestOptionsD => "request-options/d",
         }
     }
 
@@ -375,6 +411,15 @@ impl Bug {
             | Bug::JournalReplayMissesLast
             | Bug::BlankVotesAtOnce
             | Bug::NewerEntryTooEarly => &["P11"],
+            Bug::VoteNotStored => &["P11"],
+            Bug::ForwardedInAnyTerm => &["P11"],
+            Bug::LeaderReadsAlone => &["LIN", "P2", "P3"],
+            Bug::LockOutlivesPermission => &["P19"],
+            Bug::CompactionTooFar => &["LIN", "P4"],
+            Bug::RequestOptionsA => &["LIN", "P1", "P4"],
+            Bug::RequestOptionsB => &["P12", "P14"],
+            Bug::RequestOptionsC => &["P11"],
+            Bug::RequestOptionsD => &["P11"],
             Bug::JournalTornTailKept => &["P9", "P11"],
         }
     }

@@ -202,7 +202,7 @@ impl Applier {
     ) -> Result<(), MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(log.hard_state().commit);
-        if must_sync || !entries.is_empty() {
+        if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
             let began = self.clock.mono();
             let (number, is_journaled) = self.store(&entries, &hard_state, log, observer)?;
             self.await_disk(number).await?;

@@ -20,6 +20,7 @@ use crate::storage::Backup;
 use crate::wire::entry;
 use bytes::Bytes;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -60,6 +61,8 @@ pub(super) struct Common {
     pub(super) version: Version,
     /// Whether the store is being built anew.
     pub(super) defragments: Watched<bool>,
+    /// The applied index while this member leads a cluster that has no other, and has applied an entry of its term; else 0.
+    pub(super) sole_index: Arc<AtomicU64>,
 }
 
 impl Common {
@@ -82,6 +85,7 @@ impl Common {
             metrics: Arc::default(),
             version,
             defragments,
+            sole_index: Arc::default(),
         }
     }
 }
@@ -219,6 +223,19 @@ impl Node {
     /// Those of [`Node::read_index`], and [`NodeError::WaitTimeout`].
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
         let index = self.read_index(deadline).await?;
+        self.wait_applied(index, deadline).await
+    }
+
+    /// As [`Node::barrier`], but the only member of a cluster does not wake its event loop: nobody else can have acknowledged
+    /// anything. So this is no proof that the event loop works, which health checks need.
+    pub(crate) async fn linearizable_view(
+        &self,
+        deadline: Instant,
+    ) -> Result<Arc<View>, NodeError> {
+        let index = self.shared.common.sole_index.load(Ordering::Acquire);
+        if index == 0 || self.shared.events.is_closed() {
+            return self.barrier(deadline).await;
+        }
         self.wait_applied(index, deadline).await
     }
 

@@ -22,7 +22,9 @@ use super::{Node, NodeStatus, PeerService, View};
 use crate::config::{Age, Config};
 use crate::observer::{Observed, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{ClientTls, Clock, Disk, blocking, random_u64, spawn_on_own_thread, watched};
+use crate::platform::{
+    ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
+};
 use crate::state::{Image, State};
 use crate::storage::{Commits, Durability, Loaded, Storage, StorageError};
 use raft::RawNode;
@@ -150,6 +152,7 @@ impl Member {
             status,
             metrics: Arc::clone(&common.metrics),
             defragments,
+            sole_index: Arc::clone(&common.sole_index),
             forwarded: Vec::new(),
             led: None,
             farewell_ticks: 0,
@@ -193,6 +196,8 @@ fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, 
         blocking(|| transaction.commit())?;
     }
     let mut state = State::restore(image);
+    // The image was larger than the state is.
+    release_memory();
     if planted(Bug::PermCacheEmptyAfterBoot) {
         state.forget_rights();
     }

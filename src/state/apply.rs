@@ -93,7 +93,7 @@ impl State {
                 let done = kv::write_txn(&mut self.kv, txn, values, effects)?;
                 return Ok(Response::Txn(done));
             }
-            Op::Compact(revision) => kv::compact(&mut self.kv, revision, effects)?,
+            Op::Compact(revision) => kv::compact(&mut self.kv, revision, self.version, effects)?,
             Op::LeaseGrant(grant) => {
                 self.kv.leases.grant(index, grant, effects)?;
                 return Ok(Response::LeaseGranted(grant));

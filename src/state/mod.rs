@@ -227,6 +227,9 @@ impl State {
     ) -> Result<(), ApplyError> {
         let access = self.auth.lasting_access(caller)?;
         access.read(queue)?;
+        if planted(Bug::LockOutlivesPermission) {
+            return Ok(());
+        }
         access.write(&RawRange::single(key))
     }
 

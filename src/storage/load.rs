@@ -461,7 +461,7 @@ pub(super) fn load_image(
     meta: Meta,
     used: &mut Vec<BlobRef>,
 ) -> Result<(Image, u64), StorageError> {
-    let mut kept = 0;
+    let (mut kept, mut versions) = (0, Vec::new());
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
         let (main, sub) = (*main, *sub);
@@ -473,9 +473,11 @@ pub(super) fn load_image(
         };
         kept += size_of_version(row, blob);
         used.extend(blob);
-        image.history.insert(KvRevision { main, sub }, version);
+        versions.push((KvRevision { main, sub }, version));
         Ok(())
     })?;
+    // They are in order, so the map is built without a search for each.
+    image.history = versions.into_iter().collect();
     Ok((image, kept))
 }
 

@@ -63,6 +63,16 @@ impl Rng {
         }
     }
 
+    /// One of `choices`, of which there is at least one.
+    pub(crate) fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+        *self.pick(choices).expect("there is a choice")
+    }
+
+    /// As [`Rng::between`], for the signed numbers of requests.
+    pub(crate) fn number(&mut self, low: u32, high: u32) -> i64 {
+        self.between(low.into(), high.into()).cast_signed()
+    }
+
     /// True with the given probability, 0 to 1.
     pub fn chance(&mut self, probability: f64) -> bool {
         #[expect(

@@ -13,7 +13,8 @@ const CANNOT_NOW: [&str; 5] = [
 ];
 
 /// Refusals for the form of the request, which no state can explain or contradict.
-const BAD_FORM: [&str; 5] = [
+const BAD_FORM: [&str; 6] = [
+    "lease is provided",
     "key is not provided",
     "value is provided",
     "duplicate key given in txn request",

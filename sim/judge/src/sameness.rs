@@ -6,9 +6,14 @@ use crate::history::{Op, Reply};
 /// history need not hold it.
 pub(crate) fn is_same(op: &Op, told: &Reply, right: &Reply) -> bool {
     match op {
-        Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } | Op::Txn { .. } => {
-            told.revision == right.revision && has_same_content(told, right)
-        }
+        Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Delete { .. }
+        | Op::Txn { .. } => told.revision == right.revision && has_same_content(told, right),
+        // What it was told after its creation is judged with the open watches.
+        Op::WatchWith { .. } => told.revision == right.revision,
         _ => {
             let is_same_revision = told.revision == 0 || told.revision == right.revision;
             is_same_revision && has_same_content(told, right)

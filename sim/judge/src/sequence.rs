@@ -291,7 +291,11 @@ fn holds_more_than_data(op: &Op) -> bool {
         return false;
     };
     success.iter().chain(failure).any(|op| match op {
-        Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } => false,
+        Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Delete { .. } => false,
         Op::Txn { .. } => holds_more_than_data(op),
         _ => true,
     })

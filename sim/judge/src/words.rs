@@ -60,6 +60,10 @@ pub fn kind(op: &Op) -> &'static str {
         Op::Defragment {} => "defragment",
         Op::Watch { .. } => "watch",
         Op::V2 { .. } => "v2",
+        Op::PutWith { .. } => "put-with",
+        Op::GetWith { .. } => "get-with",
+        Op::WatchWith { .. } => "watch-with",
+        Op::Leader { .. } => "leader",
     }
 }
 
@@ -84,18 +88,20 @@ pub fn op(op: &Op) -> String {
             key,
             range_end,
         } => format!("{kind} {role} {}", range(key, range_end)),
-        Op::Put { key, lease: 0, .. } => format!("{kind} {}", range(key, "")),
-        Op::Put { key, lease, .. } => format!("{kind} {} with lease {lease}", range(key, "")),
-        Op::Get {
-            key,
-            range_end,
-            serializable,
-            ..
-        } => {
-            let local = if *serializable { "serializable " } else { "" };
+        Op::Put { key, lease: 0, .. } | Op::PutWith { key, lease: 0, .. } => {
+            format!("{kind} {}", range(key, ""))
+        }
+        Op::Put { key, lease, .. } | Op::PutWith { key, lease, .. } => {
+            format!("{kind} {} with lease {lease}", range(key, ""))
+        }
+        Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
+            let local = if op.is_local() { "serializable " } else { "" };
             format!("{local}{kind} {}", range(key, range_end))
         }
-        Op::Delete { key, range_end, .. } | Op::Watch { key, range_end, .. } => {
+        Op::Leader { name } => format!("{kind} of {}", name.escape_debug()),
+        Op::Delete { key, range_end, .. }
+        | Op::Watch { key, range_end, .. }
+        | Op::WatchWith { key, range_end, .. } => {
             format!("{kind} {}", range(key, range_end))
         }
         Op::Txn {
@@ -166,7 +172,9 @@ pub fn asked(ask: &V2Ask) -> String {
 
 /// A transaction with all that stands in it.
 fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> String {
-    let compares = compare.iter().map(|compare| range(&compare.key, ""));
+    let compares = compare
+        .iter()
+        .map(|compare| range(&compare.key, compare.range_end()));
     let compares = compares.map(|key| format!("compare {key}"));
     let inner: Vec<String> = compares.chain(ops.map(op)).collect();
     format!("txn of {}", inner.join(", "))

@@ -301,6 +301,13 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
         Ok(ended) => ended,
         Err(payload) => return Some(panicked(plan, payload.as_ref())),
     };
+    if let Some(sentence) = &record.votes.forgotten {
+        return Some(objection(
+            VerdictKind::Violation,
+            DURABILITY,
+            sentence.clone(),
+        ));
+    }
     if let Some((member, stop, cause)) = record.stopped.first() {
         let sentence = format!("n{member} stopped by itself: {cause}");
         return Some(match stop {

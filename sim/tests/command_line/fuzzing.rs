@@ -47,13 +47,13 @@ fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
 
 /// What `docs/v2.md` says that can happen in etcd, as the judge calls it.
 const OVER_V2: [&str; 7] = [
-    "a read was decided by rights that had changed",
-    "a write was carried out after the right to it had changed",
+    "a read was decided by outdated permissions",
+    "a write was decided by outdated permissions",
     "a member had not heard that authentication is on",
-    "a member had not heard of another password",
-    "a user's roles and their patterns were never together",
-    "a change of a user or a role was lost to another one",
-    "a watch went on without the right to it",
+    "a member had not heard that the password was changed",
+    "a check combined a user's roles and their permissions from different moments",
+    "a change of a user or a role was overwritten by a concurrent one",
+    "a watch went on after its permission was revoked",
 ];
 
 #[test]

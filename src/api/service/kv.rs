@@ -121,7 +121,7 @@ impl Api {
         if let Some(decided) = self.decide_before_barrier(call, reading).await? {
             return Ok(decided);
         }
-        let view = self.node.barrier(call.deadline()).await?;
+        let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
         window::pass(Window::ReadIndexToCheck, self.node.member_id()).await;
         self.until_not_old(call, resolved).await

@@ -5,6 +5,7 @@ use super::EventLoop;
 use crate::node::conf_change::{Appended, Hindrance, conf_change};
 use crate::node::failure::MemberError;
 use crate::observer::Observed;
+use crate::planted::{Bug, planted};
 use crate::state::{MemberOp, MemberRole, Op};
 use crate::storage::conf_state;
 use crate::wire::entry;
@@ -13,6 +14,7 @@ use protobuf::Message as _;
 use raft::StateRole;
 use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, Message, MessageType};
 use std::cmp::Reverse;
+use std::sync::atomic::Ordering;
 
 /// A learner may be promoted once it has this much of the leader's log, tenths: etcd's figure.
 const READY_TENTHS: u64 = 9;
@@ -67,6 +69,17 @@ impl EventLoop {
             }
         }
         Ok(())
+    }
+
+    /// Tells reads whether they need a ReadIndex. Comes before anybody learns of what has been applied.
+    pub(super) fn publish_sole_index(&self) {
+        let (raft, state) = (&self.raft.raft, &self.applier.state);
+        let meta = state.meta();
+        let is_sole = raft.state == StateRole::Leader
+            && meta.applied_term == raft.term
+            && (state.members().all(|(id, _)| id == raft.id) || planted(Bug::LeaderReadsAlone));
+        let index = if is_sole { meta.applied_index } else { 0 };
+        self.sole_index.store(index, Ordering::Release);
     }
 
     /// In simulations, compares whom raft counts with whom a start would have it count. One that leaves starts no more.

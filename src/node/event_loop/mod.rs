@@ -22,13 +22,14 @@ use super::versions::{is_early, needed_by_own};
 use super::{NodeStatus, View, Watches};
 use crate::metrics::MemberMetrics;
 use crate::observer::{Observed, Observer};
+use crate::planted::{Bug, planted};
 use crate::platform::{Setter, blocking};
 use crate::window::{self, Window};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Events taken in one wake: enough to share a sync, and few enough that a tick is not late.
@@ -61,6 +62,8 @@ pub(super) struct EventLoop {
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being built anew.
     pub(super) defragments: Setter<bool>,
+    /// What reads wait for while the cluster has no other member.
+    pub(super) sole_index: Arc<AtomicU64>,
     /// Proposals of other members that wait for the end of this wake.
     pub(super) forwarded: Vec<Forwarded>,
     /// The term in which this member led when the observer was last told, if it did.
@@ -92,6 +95,8 @@ impl EventLoop {
     /// # Errors
     /// Why the member cannot go on.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
+        self.observer
+            .recalled(self.raft.raft.term, self.raft.raft.vote);
         if self.raft.store().voters() == [self.raft.raft.id] {
             // Nobody else could answer, so there is nothing to wait for.
             self.raft.campaign()?;
@@ -282,7 +287,7 @@ impl EventLoop {
         {
             if expected == term && is_early(needs, &self.applier.state) {
                 let _ = answer.send(Appended::Hindered(Hindrance::OlderMembers));
-            } else if expected == term {
+            } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
                 self.append_to(
                     &mut batch,
                     entry,
@@ -441,6 +446,7 @@ impl EventLoop {
             return Ok(());
         }
         let term = self.raft.raft.term;
+        self.publish_sole_index();
         self.token_keeper.applied(&self.applier.state);
         self.token_keeper.hand_over(&done.happened).await;
         if done.installed {
@@ -515,6 +521,15 @@ impl EventLoop {
     }
 
     fn send(&mut self, messages: Vec<Message>) {
+        for message in messages.iter().filter(|message| !message.reject) {
+            match message.get_msg_type() {
+                MessageType::MsgRequestVote => self.observer.voted(message.term, message.from),
+                MessageType::MsgRequestVoteResponse => {
+                    self.observer.voted(message.term, message.to)
+                }
+                _ => {}
+            }
+        }
         let messages = self.send_snapshots(messages);
         if !messages.is_empty() {
             self.later

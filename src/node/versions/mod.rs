@@ -19,7 +19,7 @@ pub(in crate::node) fn needed(state: &State, command: &Command, entry: &Bytes) -
     }
     match alike::is_decided_alike(state, &command.caller, &command.op) {
         true => since::needed(entry),
-        false => Version::CURRENT,
+        false => Version::V0_2,
     }
 }
 

@@ -273,7 +273,10 @@ impl Access<'_> {
     fn compares(&self, compares: &[Compare]) -> Result<(), ApplyError> {
         compares
             .iter()
-            .try_for_each(|compare| self.read(&compare.range))
+            .try_for_each(|compare| match planted(Bug::RequestOptionsB) {
+                true => self.read(&RawRange::single(&compare.range.key)),
+                false => self.read(&compare.range),
+            })
     }
 
     fn branch(&self, ops: &[TxnOp], leases: &Leases) -> Result<(), ApplyError> {

@@ -3,6 +3,7 @@
 
 use super::super::effects::Effects;
 use super::super::outcome::{ApplyError, Write};
+use super::super::version::Version;
 use super::index::KvIndex;
 
 /// Makes `revision` the oldest that can be read. Revision 0 is below every other, so compacting there takes nothing
@@ -14,6 +15,7 @@ use super::index::KvIndex;
 pub(in crate::state) fn compact(
     index: &mut KvIndex,
     revision: i64,
+    cluster: Version,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
     if revision <= index.compact_revision {
@@ -22,7 +24,47 @@ pub(in crate::state) fn compact(
     if revision > index.revision {
         return Err(ApplyError::FutureRevision);
     }
-    let gone = index.forget_before(revision);
+    // A watch may start at `revision`, and must get its deletions. Older members remove them, and all must remove the same.
+    let last = if cluster >= Version::V0_3 {
+        revision - 1
+    } else {
+        revision
+    };
+    let gone = index.forget_before(revision, last);
     effects.writes.extend(gone.into_iter().map(Write::KvGone));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::lease::Leases;
+    use crate::state::{KvRecord, KvRevision};
+
+    /// The revisions that are left of a put at 2 and its deletion at 3, after each compaction.
+    fn left(cluster: Version) -> [Vec<i64>; 2] {
+        let records = [(2, false), (3, true)].map(|(main, tombstone)| {
+            let record = KvRecord {
+                key: "a".into(),
+                tombstone,
+                ..KvRecord::default()
+            };
+            (KvRevision { main, sub: 0 }, record)
+        });
+        let mut index = KvIndex::restore(4, -1, Leases::default(), records.into());
+        [3, 4].map(|revision| {
+            compact(&mut index, revision, cluster, &mut Effects::default()).unwrap();
+            index.records().keys().map(|at| at.main).collect()
+        })
+    }
+
+    #[test]
+    fn a_deletion_at_the_compacted_revision_stays_until_the_next_compaction() {
+        assert_eq!(left(Version::CURRENT), [vec![3], vec![]]);
+    }
+
+    #[test]
+    fn a_cluster_with_older_members_removes_what_they_remove() {
+        assert!(left(Version::V0_2)[0].is_empty());
+    }
 }

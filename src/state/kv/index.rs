@@ -6,6 +6,7 @@ use super::super::lease::Leases;
 use super::super::record::{KvRecord, KvRevision};
 use super::tree::Tree;
 use super::version::{KeyMeta, Latest, Superseded, Version};
+use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
@@ -73,9 +74,31 @@ impl KvIndex {
             older: OrdMap::new(),
             ids: 0,
         };
-        for (at, record) in records {
-            index.record(at, &record);
-        }
+        // Sorted, the keys fill one leaf after the other. The sort is stable, so the versions of a key stay in order.
+        let mut sorted: Vec<_> = records
+            .iter()
+            .map(|(at, record)| (&record.key[..], at, record))
+            .collect();
+        sorted.sort_by_key(|(key, ..)| *key);
+        let newest = sorted.chunk_by(|a, b| a.0 == b.0).map(|versions| {
+            let id = index.ids;
+            index.ids += 1;
+            for ((_, at, record), (_, next, _)) in versions.iter().zip(&versions[1..]) {
+                let (version, until) = (Version::of(record), next.main);
+                index
+                    .older
+                    .insert((id, **at), Superseded { version, until });
+            }
+            let (key, &at, record) = versions[versions.len() - 1];
+            let version = Version::of(record);
+            if version.lease != 0 {
+                index
+                    .leases
+                    .attach(&Bytes::copy_from_slice(key), 0, version.lease);
+            }
+            (key, Latest { id, at, version })
+        });
+        index.newest = Tree::from_sorted(newest);
         index
     }
 
@@ -98,7 +121,7 @@ impl KvIndex {
         records
     }
 
-    /// Takes note of one version. The only place where the index changes; versions arrive in order of revision.
+    /// Takes note of one version. Versions arrive in order of revision.
     pub(in crate::state) fn record(&mut self, at: KvRevision, record: &KvRecord) {
         let version = Version::of(record);
         let id = self.ids;
@@ -124,17 +147,19 @@ impl KvIndex {
     }
 
     /// Takes away what nobody can read once revisions below this one are gone: of each key, everything before its last
-    /// version at the revision, and that as well if it is a tombstone. Says what it took, in order of revision.
-    pub(in crate::state) fn forget_before(&mut self, revision: i64) -> Vec<KvRevision> {
+    /// version at the revision, and that as well if it is a tombstone. Versions after revision `last` stay. Says what it took,
+    /// in order of revision.
+    pub(in crate::state) fn forget_before(&mut self, revision: i64, last: i64) -> Vec<KvRevision> {
+        let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
         let is_gone = |at: &KvRevision, old: &Superseded| {
-            at.main <= revision && (old.until <= revision || old.version.tombstone)
+            at.main <= last && (old.until <= replaced || old.version.tombstone)
         };
         let older = self.older.iter().filter(|((_, at), old)| is_gone(at, old));
         let older: Vec<(u64, KvRevision)> = older.map(|(place, _)| *place).collect();
         for place in &older {
             self.older.remove(place);
         }
-        let newest = self.newest.gone_before(revision);
+        let newest = self.newest.gone_before(last);
         for (key, _) in &newest {
             self.newest.remove(key);
         }

@@ -92,11 +92,24 @@ impl Model {
         }
     }
 
+    /// Goes on with an index that is built from the versions, as a start builds it.
+    fn restart(&mut self) {
+        let (revision, compacted) = (self.index.revision, self.index.compact_revision);
+        let restored = KvIndex::restore(
+            revision,
+            compacted,
+            Leases::default(),
+            self.versions.clone(),
+        );
+        assert!(restored == self.index);
+        self.index = restored;
+    }
+
     fn compact(&mut self) {
         let revision = self
             .random
             .random_range(self.index.compact_revision.max(1)..=self.index.revision);
-        let gone = self.index.forget_before(revision);
+        let gone = self.index.forget_before(revision, revision);
         let mut last: BTreeMap<Bytes, KvRevision> = BTreeMap::new();
         let mut expected = Vec::new();
         for (at, record) in self.versions.range(
@@ -126,6 +139,9 @@ fn it_agrees_with_a_list_of_all_versions() {
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
             let tombstone = model.random.random_bool(deletes);
             model.write(tombstone);
+            if revision % 4_400 == 0 {
+                model.restart();
+            }
             if revision % 400 == 0 {
                 model.compare();
             }
@@ -135,9 +151,25 @@ fn it_agrees_with_a_list_of_all_versions() {
             }
         }
         assert_eq!(model.index.records().len(), model.versions.len());
-        let (revision, compacted) = (model.index.revision, model.index.compact_revision);
-        let versions = model.versions.clone();
-        let restored = KvIndex::restore(revision, compacted, Leases::default(), versions);
-        assert!(restored == model.index);
+        model.restart();
+    }
+}
+
+#[test]
+fn keys_that_are_longer_than_a_node_are_restored() {
+    let record = |main: i64| {
+        let key = format!("{main:020000}").into();
+        (
+            KvRevision { main, sub: 0 },
+            KvRecord {
+                key,
+                ..KvRecord::default()
+            },
+        )
+    };
+    let records: BTreeMap<_, _> = (2..40).map(record).collect();
+    let index = KvIndex::restore(39, -1, Leases::default(), records.clone());
+    for (at, record) in records {
+        assert_eq!(index.newest(&record.key).unwrap().at, at);
     }
 }

@@ -9,6 +9,7 @@ use super::super::values::{ValueError, Values};
 use super::index::{KvIndex, ReadAt};
 use super::range_read::{key_value, read_at, select};
 use super::version::KeyMeta;
+use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -99,7 +100,7 @@ impl<'a> Writer<'a> {
             },
             create_revision: previous.map_or(at.main, |meta| meta.create_revision),
             version: previous.map_or(0, |meta| meta.version) + 1,
-            lease: if ignore_lease {
+            lease: if ignore_lease && !planted(Bug::RequestOptionsA) {
                 previous.map_or(0, |meta| meta.lease)
             } else {
                 lease

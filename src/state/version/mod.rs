@@ -15,8 +15,14 @@ impl Version {
     /// That of members which tell nobody theirs: 0.1.0 and whatever came before it.
     pub const OLDEST: Version = Version::new(0, 1);
 
+    /// The first one that members tell each other. It has the v2 API.
+    pub const V0_2: Version = Version::new(0, 2);
+
+    /// From this one on, a compaction keeps all changes of the compacted revision itself.
+    pub const V0_3: Version = Version::new(0, 3);
+
     /// What this build understands.
-    pub const CURRENT: Version = Version::new(0, 2);
+    pub const CURRENT: Version = Version::V0_3;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }

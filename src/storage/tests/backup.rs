@@ -179,11 +179,12 @@ fn versions_that_etcd_has_given_up_do_not_count() {
     let (put, deletion, left_out) = (Some(true), Some(false), None);
     // Versions, the compaction that was asked for, what is kept, and the compacted and the newest revision.
     type Row<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
-    let rows: [Row<'_>; 6] = [
+    let rows: [Row<'_>; 7] = [
         (&[(2, put), (3, put), (4, put)], 1, &[2, 3, 4], [1, 4]),
         (&[(2, put), (3, put), (4, put)], 3, &[3, 4], [3, 4]),
-        (&[(2, put), (3, deletion), (4, put)], 3, &[4], [3, 4]),
-        (&[(2, put), (3, deletion)], 3, &[], [3, 3]),
+        (&[(2, put), (3, deletion), (4, put)], 3, &[3, 4], [3, 4]),
+        (&[(2, put), (3, deletion), (4, put)], 4, &[4], [4, 4]),
+        (&[(2, put), (3, deletion)], 3, &[3], [3, 3]),
         (&[(2, put), (3, put), (900, left_out)], 1, &[3], [900, 900]),
         (
             &[(2, put), (900, left_out), (901, put)],

@@ -7,7 +7,7 @@
 use crate::state::Version;
 
 const V0_1: Version = Version::OLDEST;
-const V0_2: Version = Version::new(0, 2);
+const V0_2: Version = Version::V0_2;
 
 #[rustfmt::skip]
 pub(super) const SAYINGS: &[(Version, &str, &str)] = &[

@@ -119,7 +119,7 @@ fn an_entry_needs_the_version_of_the_newest_that_it_says() {
     assert_eq!(version_for(Op::Put(put)), Version::OLDEST);
     assert_eq!(version_for(Op::Txn(txn)), Version::OLDEST);
     assert_eq!(version_for(Op::AuthEnable), Version::OLDEST);
-    assert_eq!(version_for(Op::V2(Box::new(second))), Version::CURRENT);
+    assert_eq!(version_for(Op::V2(Box::new(second))), Version::V0_2);
     let version = Op::ClusterVersion(Version::CURRENT);
-    assert_eq!(version_for(version), Version::CURRENT);
+    assert_eq!(version_for(version), Version::V0_2);
 }

@@ -4,7 +4,7 @@ use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
-use gatehouse_judge::history::{Change, Grant, GrantKind, Pair, Reply};
+use gatehouse_judge::history::{Change, GetOptions, Grant, GrantKind, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
 
@@ -21,7 +21,7 @@ pub(super) fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).as_ref().into()
 }
 
-fn pair(kv: &KeyValue) -> Pair {
+pub(super) fn pair(kv: &KeyValue) -> Pair {
     Pair {
         key: text(&kv.key),
         value: text(&kv.value),
@@ -38,9 +38,15 @@ pub(super) fn put(answer: pb::PutResponse) -> Reply {
     }
 }
 
-pub(super) fn range(answer: pb::RangeResponse) -> Reply {
+pub(super) fn range(asked: Option<&Op>, answer: &pb::RangeResponse) -> Reply {
     let kvs = answer.kvs.iter().map(pair).collect();
+    let leases = answer.kvs.iter().map(|kv| kv.lease);
+    let names = match asked {
+        Some(Op::GetWith { revision, .. }) => GetOptions::names(*revision, leases, answer.more),
+        _ => Vec::new(),
+    };
     Reply {
+        names,
         kvs,
         count: answer.count,
         ..header(answer.header.as_ref())
@@ -56,15 +62,21 @@ pub(super) fn delete(answer: pb::DeleteRangeResponse) -> Reply {
     }
 }
 
-pub(super) fn txn(answer: pb::TxnResponse) -> Reply {
+pub(super) fn txn(asked: Option<&Op>, answer: pb::TxnResponse) -> Reply {
+    let branch: &[Op] = match asked {
+        Some(Op::Txn { success, .. }) if answer.succeeded => success,
+        Some(Op::Txn { failure, .. }) => failure,
+        _ => &[],
+    };
     let responses = answer
         .responses
         .into_iter()
-        .map(|response| match response.response {
-            Some(TxnOp::ResponseRange(answer)) => range(answer),
+        .enumerate()
+        .map(|(at, response)| match response.response {
+            Some(TxnOp::ResponseRange(answer)) => range(branch.get(at), &answer),
             Some(TxnOp::ResponsePut(answer)) => put(answer),
             Some(TxnOp::ResponseDeleteRange(answer)) => delete(answer),
-            Some(TxnOp::ResponseTxn(answer)) => txn(answer),
+            Some(TxnOp::ResponseTxn(answer)) => txn(branch.get(at), answer),
             None => Reply::default(),
         });
     Reply {

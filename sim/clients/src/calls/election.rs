@@ -64,6 +64,14 @@ impl Wire<'_> {
                     .await?
                     .header
             }
+            Op::Leader { name } => {
+                let message = pb::LeaderRequest { name: bytes(name) };
+                let answer = self.finish(elections.leader(self.request(message))).await?;
+                return Ok(Reply {
+                    kvs: answer.kv.iter().map(answer::pair).collect(),
+                    ..answer::header(answer.header.as_ref())
+                });
+            }
             other => return Err(unfit(other)),
         };
         Ok(answer::header(header.as_ref()))

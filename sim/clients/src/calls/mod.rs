@@ -5,6 +5,7 @@
 mod answer;
 mod elected;
 mod election;
+mod key_value;
 mod lease;
 mod lock;
 mod maintenance;

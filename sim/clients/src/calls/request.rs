@@ -4,12 +4,10 @@ use super::{Wire, answer};
 use bytes::Bytes;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::history::{self, Grant, GrantKind, Op, Operand, Reply};
+use gatehouse_judge::history::{self, Grant, GrantKind, Op, Reply};
 use gatehouse_judge::words;
-use pb::compare::{CompareResult, CompareTarget, TargetUnion};
-use pb::request_op::Request as TxnOp;
+use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::{Response, Status};
 
 /// An answer, and the token if the operation was a login.
 type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
@@ -19,9 +17,12 @@ impl Wire<'_> {
     pub(super) async fn send(self, op: &Op) -> Answer {
         match op {
             Op::Login { user, password: id } => self.login(user, self.site.password(id)).await,
-            Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } | Op::Txn { .. } => {
-                self.key_value(op).await.map(|reply| (reply, None))
-            }
+            Op::Put { .. }
+            | Op::PutWith { .. }
+            | Op::Get { .. }
+            | Op::GetWith { .. }
+            | Op::Delete { .. }
+            | Op::Txn { .. } => self.key_value(op).await.map(|reply| (reply, None)),
             Op::UserAdd { .. }
             | Op::UserDelete { .. }
             | Op::UserGet { .. }
@@ -44,7 +45,7 @@ impl Wire<'_> {
             | Op::LeaseTimeToLive { .. }
             | Op::Leases {} => self.lease(op).await.map(|reply| (reply, None)),
             Op::Lock { .. } | Op::Unlock { .. } => self.lock(op).await.map(|reply| (reply, None)),
-            Op::Campaign { .. } | Op::Proclaim { .. } | Op::Resign { .. } => {
+            Op::Campaign { .. } | Op::Proclaim { .. } | Op::Resign { .. } | Op::Leader { .. } => {
                 self.election(op).await.map(|reply| (reply, None))
             }
             Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
@@ -57,7 +58,9 @@ impl Wire<'_> {
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {} => self.maintenance(op).await.map(|reply| (reply, None)),
-            Op::Watch { .. } => self.watch(op).await.map(|reply| (reply, None)),
+            Op::Watch { .. } | Op::WatchWith { .. } => {
+                self.watch(op).await.map(|reply| (reply, None))
+            }
             Op::V2 { .. } => self.v2(op).await.map(|reply| (reply, None)),
         }
     }
@@ -74,51 +77,6 @@ impl Wire<'_> {
         let text = AsciiMetadataValue::try_from(response.token)
             .map_err(|_| Status::internal("the token is no header value"))?;
         Ok((answer::header(response.header.as_ref()), Some(text)))
-    }
-
-    /// Takes an answer in parts and puts them together.
-    async fn range_in_parts(&self, message: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-        let mut kv = self.kv.clone();
-        let whole = async {
-            let mut parts = kv.range_stream(self.request(message)).await?.into_inner();
-            let mut whole = pb::RangeResponse::default();
-            while let Some(part) = parts.message().await? {
-                let mut part = part.range_response.unwrap_or_default();
-                whole.kvs.append(&mut part.kvs);
-                part.kvs = whole.kvs;
-                whole = part;
-            }
-            match whole.header {
-                Some(_) => Ok(Response::new(whole)),
-                None => Err(Status::unknown("the answer has no last part")),
-            }
-        };
-        self.finish(whole).await
-    }
-
-    async fn key_value(&self, op: &Op) -> Result<Reply, Status> {
-        let mut kv = self.kv.clone();
-        match txn_op(op)? {
-            TxnOp::RequestPut(message) => self
-                .finish(kv.put(self.request(message)))
-                .await
-                .map(answer::put),
-            TxnOp::RequestRange(message) if matches!(op, Op::Get { in_parts: true, .. }) => {
-                self.range_in_parts(message).await.map(answer::range)
-            }
-            TxnOp::RequestRange(message) => self
-                .finish(kv.range(self.request(message)))
-                .await
-                .map(answer::range),
-            TxnOp::RequestDeleteRange(message) => self
-                .finish(kv.delete_range(self.request(message)))
-                .await
-                .map(answer::delete),
-            TxnOp::RequestTxn(message) => self
-                .finish(kv.txn(self.request(message)))
-                .await
-                .map(answer::txn),
-        }
     }
 
     async fn user(&self, op: &Op) -> Result<Reply, Status> {
@@ -288,90 +246,8 @@ pub(super) fn unfit(op: &Op) -> Status {
     ))
 }
 
-fn bytes(text: &str) -> Bytes {
+pub(super) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
-}
-
-fn txn_op(op: &Op) -> Result<TxnOp, Status> {
-    Ok(match op {
-        Op::Put {
-            key,
-            value,
-            prev_kv,
-            lease,
-        } => TxnOp::RequestPut(pb::PutRequest {
-            key: bytes(key),
-            value: bytes(value),
-            prev_kv: *prev_kv,
-            lease: *lease,
-            ..Default::default()
-        }),
-        Op::Get {
-            key,
-            range_end,
-            serializable,
-            limit,
-            revision,
-            count_only,
-            in_parts: _,
-        } => TxnOp::RequestRange(pb::RangeRequest {
-            key: bytes(key),
-            range_end: bytes(range_end),
-            serializable: *serializable,
-            limit: *limit,
-            revision: *revision,
-            count_only: *count_only,
-            ..Default::default()
-        }),
-        Op::Delete {
-            key,
-            range_end,
-            prev_kv,
-        } => TxnOp::RequestDeleteRange(pb::DeleteRangeRequest {
-            key: bytes(key),
-            range_end: bytes(range_end),
-            prev_kv: *prev_kv,
-        }),
-        Op::Txn {
-            compare,
-            success,
-            failure,
-        } => TxnOp::RequestTxn(pb::TxnRequest {
-            compare: compare.iter().map(comparison).collect(),
-            success: branch(success)?,
-            failure: branch(failure)?,
-        }),
-        other => return Err(unfit(other)),
-    })
-}
-
-fn branch(ops: &[Op]) -> Result<Vec<pb::RequestOp>, Status> {
-    ops.iter()
-        .map(|op| {
-            Ok(pb::RequestOp {
-                request: Some(txn_op(op)?),
-            })
-        })
-        .collect()
-}
-
-fn comparison(compare: &history::Compare) -> pb::Compare {
-    let (target, operand) = match &compare.equals {
-        Operand::Value(value) => (CompareTarget::Value, TargetUnion::Value(bytes(value))),
-        Operand::Version(version) => (CompareTarget::Version, TargetUnion::Version(*version)),
-        Operand::ModRevision(revision) => (CompareTarget::Mod, TargetUnion::ModRevision(*revision)),
-        Operand::CreateRevision(revision) => (
-            CompareTarget::Create,
-            TargetUnion::CreateRevision(*revision),
-        ),
-    };
-    pb::Compare {
-        result: CompareResult::Equal.into(),
-        target: target.into(),
-        key: bytes(&compare.key),
-        target_union: Some(operand),
-        range_end: Bytes::new(),
-    }
 }
 
 fn permission(grant: &Grant) -> Permission {

@@ -1,70 +1,153 @@
 //! Watches: opened, listened to for a while, and left.
 
-use super::request::unfit;
+use super::request::{bytes, unfit};
 use super::{Wire, answer, code_name};
-use futures_util::stream::{self, StreamExt as _};
+use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::history::{Op, Reply, Watched};
+use gatehouse_judge::history::{Op, Reply, WatchOptions};
+use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
+
+/// Id of the watch that [`WatchOptions::twin`] opens first.
+const TWIN: i64 = 7;
+
+/// Id in answers that concern the whole stream.
+const WHOLE_STREAM: i64 = -1;
+
+/// How often a watch that wants progress notifications asks for one.
+const PROGRESS_REQUESTS: u32 = 8;
 
 impl Wire<'_> {
     /// Opens one watch on a stream of its own. Once that is open, the call is done, whatever becomes of the stream: it has told
     /// what it has told.
     pub(super) async fn watch(&self, op: &Op) -> Result<Reply, Status> {
-        let Op::Watch {
+        let (Op::Watch {
             key,
             range_end,
             start_revision,
             for_ms,
-        } = op
+        }
+        | Op::WatchWith {
+            key,
+            range_end,
+            start_revision,
+            for_ms,
+            ..
+        }) = op
         else {
             return Err(unfit(op));
         };
+        let options = match op {
+            Op::WatchWith { options, .. } => *options,
+            _ => WatchOptions::default(),
+        };
+        let filters = [
+            options.no_put.then_some(FilterType::Noput),
+            options.no_delete.then_some(FilterType::Nodelete),
+        ];
         let create = pb::WatchCreateRequest {
-            key: key.as_bytes().to_vec().into(),
-            range_end: range_end.as_bytes().to_vec().into(),
+            key: bytes(key),
+            range_end: bytes(range_end),
             start_revision: *start_revision,
+            prev_kv: options.prev_kv,
+            filters: filters.into_iter().flatten().map(Into::into).collect(),
             ..Default::default()
         };
-        let message = pb::WatchRequest {
-            request_union: Some(RequestUnion::CreateRequest(create)),
-        };
         let listening = Duration::from_millis(*for_ms);
-        // The end of the client's side would be the end of the watch.
-        let mut request = self.request(stream::iter([message]).chain(stream::pending()));
+        let mut request = self.request(requests(create, options, listening));
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut watches = self.watches.clone();
         let opened = async {
             let mut answers = watches.watch(request).await?.into_inner();
-            let created = answers.message().await?;
-            let created = created.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
-            Ok(Response::new((created, answers)))
+            if options.twin {
+                creation(&mut answers).await?;
+            }
+            Ok(Response::new((creation(&mut answers).await?, answers)))
         };
         let (created, mut answers) = self.finish(opened).await?;
         if created.canceled {
             return Err(status(&created.cancel_reason));
         }
-        let mut watched = Watched::default();
+        let mut reply = answer::header(created.header.as_ref());
         // Whoever has not been told of an end by now has heard enough.
-        let heard = timeout(listening, listen(&mut answers, &mut watched)).await;
-        watched.left = heard.is_err();
-        Ok(Reply {
-            watched: Some(Box::new(watched)),
-            ..answer::header(created.header.as_ref())
-        })
+        let heard = timeout(listening, listen(&mut answers, options, &mut reply)).await;
+        reply.watched.get_or_insert_default().left = heard.is_err();
+        Ok(reply)
     }
 }
 
+/// The client's side of the stream. It has no end, which would be the end of the watch.
+fn requests(
+    create: pb::WatchCreateRequest,
+    options: WatchOptions,
+    listening: Duration,
+) -> impl Stream<Item = pb::WatchRequest> {
+    let mut timed = Vec::new();
+    if options.twin {
+        let twin = pb::WatchCreateRequest {
+            watch_id: TWIN,
+            ..create.clone()
+        };
+        let cancel = pb::WatchCancelRequest { watch_id: TWIN };
+        timed.push((Duration::ZERO, RequestUnion::CreateRequest(twin)));
+        timed.push((listening / 2, RequestUnion::CancelRequest(cancel)));
+    }
+    timed.push((Duration::ZERO, RequestUnion::CreateRequest(create)));
+    for number in (0..PROGRESS_REQUESTS).filter(|_| options.progress) {
+        let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
+        timed.push((listening / PROGRESS_REQUESTS * number, progress));
+    }
+    timed.sort_by_key(|(after, _)| *after);
+    let start = Instant::now();
+    let in_time = move |(after, request): (Duration, RequestUnion)| async move {
+        if !after.is_zero() {
+            sleep_until(start + after).await;
+        }
+        pb::WatchRequest {
+            request_union: Some(request),
+        }
+    };
+    stream::iter(timed).then(in_time).chain(stream::pending())
+}
+
+/// The next answer to a request that opens a watch.
+async fn creation(answers: &mut Streaming<pb::WatchResponse>) -> Result<pb::WatchResponse, Status> {
+    while let Some(answer) = answers.message().await? {
+        if answer.created {
+            return Ok(answer);
+        }
+    }
+    Err(Status::unknown("the stream ended unanswered"))
+}
+
 /// Takes down what the watch is told, until it ends.
-async fn listen(answers: &mut Streaming<pb::WatchResponse>, watched: &mut Watched) {
+async fn listen(
+    answers: &mut Streaming<pb::WatchResponse>,
+    options: WatchOptions,
+    reply: &mut Reply,
+) {
+    let watched = reply.watched.get_or_insert_default();
     while let Ok(Some(answer)) = answers.message().await {
-        watched
-            .changes
-            .extend(answer.events.iter().map(answer::change));
+        if answer.watch_id == TWIN {
+            continue;
+        }
+        if answer.watch_id == WHOLE_STREAM {
+            reply.responses.push(Reply {
+                count: i64::try_from(watched.changes.len()).expect("changes fit in memory"),
+                ..answer::header(answer.header.as_ref())
+            });
+        }
+        for event in &answer.events {
+            watched.changes.push(answer::change(event));
+            if options.prev_kv {
+                let previous = event.prev_kv.as_ref().map(answer::pair);
+                reply.kvs.push(previous.unwrap_or_default());
+            }
+        }
         if answer.canceled {
             // Without words, but with the oldest revision that is left.
             watched.ended = Some(match answer.compact_revision {

@@ -46,13 +46,16 @@ fn repeatable(op: &Op) -> bool {
         | Op::RoleGet { .. }
         | Op::RoleList {}
         | Op::Get { .. }
+        | Op::GetWith { .. }
         | Op::LeaseKeepAlive { .. }
         | Op::LeaseTimeToLive { .. }
         | Op::Leases {}
+        | Op::Leader { .. }
         | Op::MemberList {}
         | Op::Alarms {}
         | Op::Defragment {}
-        | Op::Watch { .. } => true,
+        | Op::Watch { .. }
+        | Op::WatchWith { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),
         Op::AuthEnable {}
         | Op::AuthDisable {}
@@ -66,6 +69,7 @@ fn repeatable(op: &Op) -> bool {
         | Op::GrantPermission { .. }
         | Op::RevokePermission { .. }
         | Op::Put { .. }
+        | Op::PutWith { .. }
         | Op::Delete { .. }
         | Op::Txn { .. }
         | Op::LeaseGrant { .. }

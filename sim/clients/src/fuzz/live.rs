@@ -1,6 +1,6 @@
 //! Plans for clusters of which nothing is known but what clients are told: no calls whose answers others than clients decide.
 
-use super::{Profile, plan};
+use super::{Profile, broad_plan};
 use crate::plan::{Cluster, Expect, Plan, Span, Step, Tokens};
 use gatehouse_judge::history::Op;
 
@@ -12,7 +12,7 @@ const LIMIT_MS: u64 = 60_000;
 
 /// The plan of `seed` for clients that somebody sends to real members; it passes [`Plan::check`].
 pub fn live_plan(seed: u64) -> Plan {
-    let mut plan = plan(Profile::Auth, seed);
+    let mut plan = broad_plan(Profile::Auth, seed);
     plan.name = "live".to_owned();
     plan.why = format!("Drawn from seed {seed}, for clusters that tell clients alone.");
     plan.limit_ms = LIMIT_MS;
@@ -71,6 +71,7 @@ fn fit(step: &mut Step) -> (bool, bool) {
 /// Whether the answer hangs on what clients do and on nothing else, once the operation has been made plain.
 fn is_told(op: &mut Op) -> bool {
     match op {
+        op if op.has_options() => false,
         Op::Put { lease, .. } => {
             *lease = 0;
             true

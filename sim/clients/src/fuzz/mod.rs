@@ -11,6 +11,7 @@ mod clients;
 mod data_calls;
 mod encounters;
 mod faults;
+mod focused;
 mod leases;
 mod live;
 mod menu;
@@ -59,6 +60,7 @@ enum Part {
     Options = 21,
     V2 = 22,
     Corners = 23,
+    Focus = 24,
 }
 
 fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
@@ -67,10 +69,26 @@ fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
 
 /// The plan of `seed`; it passes [`Plan::check`].
 pub fn plan(profile: Profile, seed: u64) -> Plan {
-    let rng = |part| generator(profile, seed, part);
     if profile == Profile::V2 {
         return v2_plan(seed);
     }
+    let rng = &mut generator(profile, seed, Part::Focus);
+    if !rng.chance(FOCUSED) {
+        return broad_plan(profile, seed);
+    }
+    let frame = Plan {
+        liveness: Some(liveness()),
+        ..empty(profile, seed, Cluster::default(), Network::default())
+    };
+    focused::plan(profile, frame, rng)
+}
+
+/// Share of the seeds whose plans are focused.
+const FOCUSED: f64 = 0.55;
+
+/// A plan in which clients of many kinds work for some ten seconds, and faults strike at any time.
+fn broad_plan(profile: Profile, seed: u64) -> Plan {
+    let rng = |part| generator(profile, seed, part);
     let mut shape = rng(Part::Shape);
     let mut cluster = shape::cluster(profile, &mut shape);
     let mut tokens = shape::tokens(profile, &mut shape);
@@ -120,16 +138,20 @@ pub fn plan(profile: Profile, seed: u64) -> Plan {
     Plan {
         setup,
         tokens,
-        liveness: Some(Liveness {
-            user: "root".to_owned(),
-            password: "root-1".to_owned(),
-            key: "liveness".to_owned(),
-        }),
+        liveness: Some(liveness()),
         expect: clients::expect(&cast),
         clients,
         faults,
         windows,
         ..empty(profile, seed, cluster, network)
+    }
+}
+
+fn liveness() -> Liveness {
+    Liveness {
+        user: "root".to_owned(),
+        password: "root-1".to_owned(),
+        key: "liveness".to_owned(),
     }
 }
 

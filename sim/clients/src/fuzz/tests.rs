@@ -38,7 +38,7 @@ fn a_seed_is_one_plan_and_no_two_are_the_same() {
 fn some_seeds_have_leases_and_some_have_watches() {
     let count = |is_meant: fn(&Op) -> bool| {
         let has_it = |seed: &u64| {
-            let clients = plan(Profile::Default, *seed).clients;
+            let clients = broad_plan(Profile::Default, *seed).clients;
             // Whoever wants a lock has a lease for that alone, and one client is there to use them.
             let is_other = |client: &&Client| {
                 !client.name.starts_with("locker") && client.name != options::USER
@@ -74,7 +74,7 @@ fn nothing_is_set_up_after_auth_is_on() {
 fn every_kind_of_fault_is_drawn_by_some_seed() {
     let kinds_of = |profile| -> BTreeSet<String> {
         SEEDS
-            .flat_map(|seed| plan(profile, seed).faults)
+            .flat_map(|seed| broad_plan(profile, seed).faults)
             .map(|fault| kind(&fault.kind))
             .collect()
     };

@@ -43,9 +43,12 @@ impl<'h> Subjects<'h> {
                 self.roles.insert(role);
             }
             Op::Put { key, .. }
+            | Op::PutWith { key, .. }
             | Op::Get { key, .. }
+            | Op::GetWith { key, .. }
             | Op::Delete { key, .. }
-            | Op::Watch { key, .. } => {
+            | Op::Watch { key, .. }
+            | Op::WatchWith { key, .. } => {
                 self.keys.insert(key);
             }
             Op::Txn {
@@ -80,7 +83,8 @@ impl<'h> Subjects<'h> {
             | Op::MoveLeader { .. }
             | Op::Defragment {}
             | Op::V2 { .. }
-            | Op::Leases {} => {}
+            | Op::Leases {}
+            | Op::Leader { .. } => {}
         }
     }
 

@@ -5,6 +5,7 @@ use super::evidence::{Call, Evidence, describe};
 use super::expiry;
 use super::findings::Findings;
 use super::pass::Pass;
+use crate::checker::evidence::describe::Mistake;
 use crate::history::{Op, Outcome};
 use crate::model::Refusal;
 use crate::noncommittal::tells_nothing;
@@ -170,7 +171,11 @@ fn report(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal, findings: &mut Fin
     let Some((end, _)) = call.answer() else {
         return;
     };
-    let text = describe::call(call);
+    let mistake = match refusal {
+        Refusal::InvalidToken if call.token.is_some() => Mistake::RejectedToken,
+        _ => Mistake::Refused,
+    };
+    let text = describe::wronged(pass.evidence.run, call, mistake);
     let (property, sentence) = match (call.op, refusal) {
         (Op::Login { user, password }, Refusal::AuthFailed) => {
             let sentence = format!(

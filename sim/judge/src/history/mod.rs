@@ -3,12 +3,16 @@
 //!
 //! Passwords are ids and tokens are the ids of the logins that gave them, so a history holds no secret.
 
+mod compare;
 mod message;
 mod op;
+mod options;
 mod v2;
 
+pub use compare::{Compare, Condition, Operand, Relation};
 pub use message::{MessageEnd, Messages};
-pub use op::{Compare, Op, Operand, place_key};
+pub use op::{Op, place_key};
+pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
 pub use v2::V2Ask;
 
 use crate::text::Text;

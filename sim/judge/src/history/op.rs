@@ -1,5 +1,7 @@
 //! What a call asks: the language of plans and histories.
 
+use super::compare::{Compare, Operand};
+use super::options::{GetOptions, PutOptions, WatchOptions};
 use super::v2::V2Ask;
 use super::{Grant, is_zero};
 use crate::text::Text;
@@ -296,6 +298,64 @@ pub enum Op {
         /// What.
         ask: V2Ask,
     },
+    /// Put, with options.
+    PutWith {
+        /// Key to write.
+        key: Text,
+        /// Its new value.
+        #[serde(default, skip_serializing_if = "Text::is_empty")]
+        value: Text,
+        /// Answer with the previous pair.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        prev_kv: bool,
+        /// The lease that the key goes with, 0 for none.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        lease: i64,
+        /// What stays as it is.
+        #[serde(default)]
+        options: PutOptions,
+    },
+    /// Range, with options.
+    GetWith {
+        /// First key.
+        key: Text,
+        /// As [`Grant::range_end`].
+        #[serde(default, skip_serializing_if = "Text::is_empty")]
+        range_end: Text,
+        /// Read this member's own state, without a barrier.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        serializable: bool,
+        /// Most pairs, 0 for all.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        limit: i64,
+        /// Key-value revision of the state to read, 0 for the newest.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        revision: i64,
+        /// Filters and order.
+        #[serde(default)]
+        options: Box<GetOptions>,
+    },
+    /// Watch, with options.
+    WatchWith {
+        /// First key.
+        key: Text,
+        /// As [`Grant::range_end`].
+        #[serde(default, skip_serializing_if = "Text::is_empty")]
+        range_end: Text,
+        /// First revision to hear of, 0 for what comes next.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        start_revision: i64,
+        /// For how long the client listens, milliseconds.
+        for_ms: u64,
+        /// Filters, and what it asks for besides the changes.
+        #[serde(default)]
+        options: WatchOptions,
+    },
+    /// Leader: the key that leads an election.
+    Leader {
+        /// The election.
+        name: Text,
+    },
 }
 
 impl Op {
@@ -311,11 +371,29 @@ impl Op {
             | Op::Unlock { .. }
             | Op::Campaign { .. }
             | Op::Proclaim { .. }
+            | Op::Leader { .. }
             | Op::Resign { .. } => true,
-            Op::Put { lease, .. } => *lease != 0,
+            Op::Put { lease, .. } | Op::PutWith { lease, .. } => *lease != 0,
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).any(Op::is_about_leases),
+            _ => false,
+        }
+    }
+
+    /// Whether it has any of the less common options, or compares more than one key's equality.
+    pub fn has_options(&self) -> bool {
+        match self {
+            Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
+            Op::Txn {
+                compare,
+                success,
+                failure,
+            } => {
+                let mut operands = compare.iter().map(|compare| &compare.equals);
+                operands.any(|operand| matches!(operand, Operand::Lease(_) | Operand::Condition(_)))
+                    || success.iter().chain(failure).any(Op::has_options)
+            }
             _ => false,
         }
     }
@@ -392,7 +470,12 @@ impl Op {
     pub fn is_data(&self) -> bool {
         matches!(
             self,
-            Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } | Op::Txn { .. }
+            Op::Put { .. }
+                | Op::PutWith { .. }
+                | Op::Get { .. }
+                | Op::GetWith { .. }
+                | Op::Delete { .. }
+                | Op::Txn { .. }
         )
     }
 
@@ -405,6 +488,9 @@ impl Op {
                 Op::Get {
                     serializable: true,
                     ..
+                } | Op::GetWith {
+                    serializable: true,
+                    ..
                 }
             )
         };
@@ -412,7 +498,7 @@ impl Op {
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).all(is_local_get),
-            Op::Watch { .. } => true,
+            Op::Watch { .. } | Op::WatchWith { .. } => true,
             op => is_local_get(op),
         }
     }
@@ -421,28 +507,4 @@ impl Op {
 /// The key that a lease has in the queue of a lock or an election.
 pub fn place_key(name: &str, lease: i64) -> String {
     format!("{name}/{lease:x}")
-}
-
-/// One comparison of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Compare {
-    /// Key whose newest version is looked at.
-    pub key: Text,
-    /// What it must be equal to.
-    pub equals: Operand,
-}
-
-/// The field that a comparison looks at.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Operand {
-    /// Content of the key.
-    Value(Text),
-    /// Puts since creation; 0 says that the key is absent.
-    Version(i64),
-    /// Revision of the last put.
-    ModRevision(i64),
-    /// Revision of the put that created it; 0 says that the key is absent.
-    CreateRevision(i64),
 }

@@ -382,6 +382,7 @@ impl<'h> Watch<'h> {
 fn changes(op: &Op) -> bool {
     match op {
         Op::Put { .. }
+        | Op::PutWith { .. }
         | Op::Delete { .. }
         | Op::LeaseGrant { .. }
         | Op::LeaseRevoke { .. }
@@ -406,6 +407,7 @@ fn reads(op: &Op) -> bool {
         Op::Login { .. }
             | Op::AuthStatus {}
             | Op::Watch { .. }
+            | Op::WatchWith { .. }
             | Op::Lock { .. }
             | Op::Unlock { .. }
             | Op::Campaign { .. }
@@ -439,7 +441,10 @@ fn changes_auth(op: &Op) -> bool {
         | Op::RoleGet { .. }
         | Op::RoleList {}
         | Op::Put { .. }
+        | Op::PutWith { .. }
         | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Leader { .. }
         | Op::Delete { .. }
         | Op::Txn { .. }
         | Op::LeaseGrant { .. }
@@ -463,6 +468,7 @@ fn changes_auth(op: &Op) -> bool {
         | Op::MoveLeader { .. }
         | Op::Defragment {}
         | Op::V2 { .. }
-        | Op::Watch { .. } => false,
+        | Op::Watch { .. }
+        | Op::WatchWith { .. } => false,
     }
 }

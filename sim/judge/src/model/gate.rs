@@ -49,14 +49,15 @@ impl Model {
                 let touches = matches!(in_full, Op::Txn { success, .. } if !success.is_empty());
                 touches && !self.accounts.is_admin(user)
             }
-            op => op.is_data() || matches!(op, Op::Watch { .. }),
+            Op::Leader { .. } => true,
+            op => op.is_data() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. }),
         }
     }
 }
 
 /// Whether the call is about keys, or about the leases on which they hang.
 fn touches_keys(op: &Op) -> bool {
-    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. })
+    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
 }
 
 /// Whether anybody may ask who says who that is: to look after the cluster is everybody's business, to change it is not.
@@ -78,7 +79,7 @@ impl Accounts {
             | Op::Leases {} => true,
             Op::UserGet { user: other } if other == user => self.user(user).is_some(),
             Op::RoleGet { role } if self.holds(user, role) => true,
-            Op::Watch { key, range_end, .. } => {
+            Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
                 self.allows(user, false, &Span::new(key, range_end))
             }
             _ if op.is_data() => self.may_touch(user, op),
@@ -92,8 +93,12 @@ impl Accounts {
         let may_read = |key: &str, end: &str| self.allows(user, false, &Span::new(key, end));
         let may_write = |key: &str, end: &str| self.allows(user, true, &Span::new(key, end));
         match op {
-            Op::Get { key, range_end, .. } => may_read(key, range_end),
-            Op::Put { key, prev_kv, .. } => may_write(key, "") && (!prev_kv || may_read(key, "")),
+            Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
+                may_read(key, range_end)
+            }
+            Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
+                may_write(key, "") && (!prev_kv || may_read(key, ""))
+            }
             Op::Delete {
                 key,
                 range_end,
@@ -105,7 +110,9 @@ impl Accounts {
                 failure,
             } => {
                 let mut ops = success.iter().chain(failure);
-                compare.iter().all(|compare| may_read(&compare.key, ""))
+                compare
+                    .iter()
+                    .all(|compare| may_read(&compare.key, compare.range_end()))
                     && ops.all(|op| self.may_touch(user, op))
             }
             _ => false,

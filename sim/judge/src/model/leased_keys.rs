@@ -23,7 +23,11 @@ impl Keyspace {
                 let attached = leases.of_keys.keys().cloned();
                 attached.map(get).collect()
             }
-            Op::Put { .. } => self.put_in_full(op),
+            Op::Put { .. } | Op::PutWith { .. } => self.put_in_full(op),
+            Op::Leader { name } => vec![get_range(
+                format!("{name}/").into(),
+                format!("{name}0").into(),
+            )],
             Op::Txn {
                 compare,
                 success,
@@ -49,7 +53,7 @@ impl Keyspace {
 
     fn put_in_full(&self, op: &Op) -> Vec<Op> {
         match op {
-            Op::Put { lease, .. } if *lease != 0 => {
+            Op::Put { lease, .. } | Op::PutWith { lease, .. } if *lease != 0 => {
                 let attached = self.written_with(*lease);
                 std::iter::once(op.clone()).chain(attached).collect()
             }
@@ -146,9 +150,13 @@ fn put(key: Text) -> Op {
 }
 
 fn get(key: Text) -> Op {
+    get_range(key, Text::default())
+}
+
+fn get_range(key: Text, range_end: Text) -> Op {
     Op::Get {
         key,
-        range_end: Text::default(),
+        range_end,
         serializable: false,
         limit: 0,
         revision: 0,

@@ -35,6 +35,11 @@ impl Leases {
         }
     }
 
+    /// The lease of a key, 0 for none.
+    pub(super) fn of(&self, key: &str) -> i64 {
+        self.of_keys.get(key).copied().unwrap_or(0)
+    }
+
     /// The keys that hang on a lease, in order.
     pub(super) fn keys(&self, lease: i64) -> Vec<Text> {
         let attached = self.of_keys.iter().filter(|(_, of_key)| **of_key == lease);
@@ -47,7 +52,11 @@ impl Leases {
         match op {
             Op::LeaseGrant { ttl, .. } if *ttl > TTL_MAX => Err(Refusal::LeaseTooLong),
             Op::LeaseGrant { lease, .. } if is_known(lease) => Err(Refusal::LeaseExists),
-            Op::Put { lease, .. } if *lease != 0 && !is_known(lease) => Err(Refusal::LeaseNotFound),
+            Op::Put { lease, .. } | Op::PutWith { lease, .. }
+                if *lease != 0 && !is_known(lease) =>
+            {
+                Err(Refusal::LeaseNotFound)
+            }
             Op::LeaseRevoke { lease } if !is_known(lease) => Err(Refusal::LeaseNotFound),
             _ => Ok(()),
         }

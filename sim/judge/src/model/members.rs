@@ -78,7 +78,7 @@ impl Members {
 /// Whether the call may write something new; of a transaction both branches count.
 fn writes(op: &Op) -> bool {
     match op {
-        Op::Put { .. } | Op::LeaseGrant { .. } => true,
+        Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).any(writes),

@@ -206,9 +206,12 @@ impl Model {
     /// Carries out a call that [`Model::decide`] has let pass, as the entry at `index`.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
-            Op::Put { .. } | Op::Delete { .. } | Op::Txn { .. } | Op::Get { .. } => {
-                self.keys.perform(op)
-            }
+            Op::Put { .. }
+            | Op::PutWith { .. }
+            | Op::Delete { .. }
+            | Op::Txn { .. }
+            | Op::Get { .. }
+            | Op::GetWith { .. } => self.keys.perform(op),
             Op::LeaseGrant { .. } | Op::LeaseRevoke { .. } | Op::LeaseKeepAlive { .. } => {
                 self.keys.perform_on_lease(index, op)
             }
@@ -228,7 +231,9 @@ impl Model {
             | Op::MoveLeader { .. }
             | Op::Defragment {}
             | Op::V2 { .. }
-            | Op::Watch { .. } => self.look_up(op),
+            | Op::Leader { .. }
+            | Op::Watch { .. }
+            | Op::WatchWith { .. } => self.look_up(op),
             Op::MemberAdd { .. }
             | Op::MemberRemove { .. }
             | Op::MemberPromote { .. }
@@ -321,13 +326,14 @@ impl Model {
             ..Reply::default()
         };
         match op {
-            Op::Get { .. } | Op::Txn { .. } => return self.keys.look_up(op),
+            Op::Get { .. } | Op::GetWith { .. } | Op::Txn { .. } => return self.keys.look_up(op),
             Op::LeaseTimeToLive { .. } | Op::Leases {} => return self.keys.look_up_lease(op),
             Op::AuthStatus {} => {
                 let enabled = self.accounts.is_enabled();
                 let revision = self.accounts.revision();
                 reply.auth = Some(AuthStatus { enabled, revision });
             }
+            Op::Leader { name } => reply.kvs.extend(self.keys.holder(name).cloned()),
             Op::UserGet { user } => reply.names = self.accounts.roles_of(user),
             Op::UserList {} => reply.names = self.accounts.user_names(),
             Op::RoleGet { role } => reply.permissions = self.accounts.permissions_of(role),

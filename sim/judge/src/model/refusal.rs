@@ -68,11 +68,13 @@ pub enum Refusal {
     BadTransferee,
     /// A login at a member that cannot sign tokens.
     VerifyOnly,
+    /// A put that keeps the value or the lease of a key that does not exist.
+    KeyNotFound,
 }
 
 impl Refusal {
     /// Every refusal.
-    pub const ALL: [Refusal; 32] = [
+    pub const ALL: [Refusal; 33] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
         Refusal::OldRevision,
@@ -105,6 +107,7 @@ impl Refusal {
         Refusal::NotLeader,
         Refusal::BadTransferee,
         Refusal::VerifyOnly,
+        Refusal::KeyNotFound,
     ];
 
     /// Whether it says who the members are, or how they are, and nothing else.
@@ -163,6 +166,7 @@ impl Refusal {
             Refusal::NotEnoughStarted => {
                 "re-configuration failed due to not enough started members"
             }
+            Refusal::KeyNotFound => "key not found",
             Refusal::NotLeader => "not leader",
             Refusal::BadTransferee => "bad leader transferee",
             Refusal::VerifyOnly => "token signing attempted with verify-only key",

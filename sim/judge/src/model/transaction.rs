@@ -2,7 +2,7 @@
 //! earlier ones.
 
 use super::keyspace::Keyspace;
-use crate::history::{Compare, Op, Operand, Pair, Reply};
+use crate::history::{Compare, Op, Operand, Pair, Relation, Reply};
 use crate::text::Text;
 
 /// A data call at work.
@@ -34,19 +34,33 @@ impl Keyspace {
     /// Whether every comparison holds.
     pub(super) fn holds(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
-            let pair = self.pair(&compare.key);
-            match &compare.equals {
-                // An absent key has no value, so it equals none, not even the empty one.
-                Operand::Value(value) => pair.is_some_and(|pair| pair.value == *value),
-                Operand::Version(version) => pair.map_or(0, |pair| pair.version) == *version,
-                Operand::ModRevision(revision) => {
-                    pair.map_or(0, |pair| pair.mod_revision) == *revision
-                }
-                Operand::CreateRevision(revision) => {
-                    pair.map_or(0, |pair| pair.create_revision) == *revision
-                }
+            let pairs = self.pairs(&compare.key, compare.range_end(), i64::MAX);
+            if pairs.is_empty() {
+                // An absent key has all numbers 0. It has no value, not even the empty one, so none can be compared.
+                let (_, operand) = compare.terms();
+                return !matches!(operand, Operand::Value(_))
+                    && self.satisfies(&Pair::default(), compare);
             }
+            pairs.iter().all(|pair| self.satisfies(pair, compare))
         })
+    }
+
+    fn satisfies(&self, pair: &Pair, compare: &Compare) -> bool {
+        let (relation, operand) = compare.terms();
+        let order = match operand {
+            Operand::Value(value) => pair.value.cmp(value),
+            Operand::Version(version) => pair.version.cmp(version),
+            Operand::ModRevision(revision) => pair.mod_revision.cmp(revision),
+            Operand::CreateRevision(revision) => pair.create_revision.cmp(revision),
+            Operand::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
+            Operand::Condition(_) => unreachable!("conditions do not nest"),
+        };
+        match relation {
+            Relation::Equals => order.is_eq(),
+            Relation::Differs => order.is_ne(),
+            Relation::Greater => order.is_gt(),
+            Relation::Less => order.is_lt(),
+        }
     }
 
     fn path(&self, op: &Op) -> Path {
@@ -80,7 +94,7 @@ impl Work<'_> {
 
     fn follow(&mut self, op: &Op, path: &Path) -> Reply {
         match op {
-            Op::Get { .. } => self.keys.get(op),
+            Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {
                 key,
                 value,
@@ -89,6 +103,24 @@ impl Work<'_> {
             } => {
                 let reply = self.put(key, value, *prev_kv);
                 self.keys.leases.attach(key, *lease);
+                reply
+            }
+            Op::PutWith {
+                key,
+                value,
+                prev_kv,
+                lease,
+                options,
+            } => {
+                let kept = self.keys.pair(key).filter(|_| options.ignore_value);
+                let value = kept.map_or(value, |pair| &pair.value).clone();
+                let lease = if options.ignore_lease {
+                    self.keys.leases.of(key)
+                } else {
+                    *lease
+                };
+                let reply = self.put(key, &value, *prev_kv);
+                self.keys.leases.attach(key, lease);
                 reply
             }
             Op::Delete {

@@ -38,20 +38,22 @@ impl Anomaly {
     pub(super) fn says(self) -> &'static str {
         match self {
             Anomaly::LostChange => {
-                "a change of a user or a role was lost to another one at the same time"
+                "a change of a user or a role was overwritten by a concurrent one"
             }
-            Anomaly::TornCheck => "a user's roles and their patterns were never together",
+            Anomaly::TornCheck => {
+                "a check combined a user's roles and their permissions from different moments"
+            }
             Anomaly::UnknownSwitch => {
                 "a member had not heard that authentication is on, or what guests may do"
             }
-            Anomaly::OldPassword => "a member had not heard of another password",
-            Anomaly::StaleValue => "a member told a value that had been replaced",
+            Anomaly::OldPassword => "a member had not heard that the password was changed",
+            Anomaly::StaleValue => "a member returned a value that had been replaced",
             Anomaly::StaleRefusal => {
                 "a change was refused by a member that had not heard of an earlier one"
             }
-            Anomaly::WatchGoesOn => "a watch went on without the right to it",
-            Anomaly::LateWrite => "a write was carried out after the right to it had changed",
-            Anomaly::StaleGrant => "a read was decided by rights that had changed",
+            Anomaly::WatchGoesOn => "a watch went on after its permission was revoked",
+            Anomaly::LateWrite => "a write was decided by outdated permissions",
+            Anomaly::StaleGrant => "a read was decided by outdated permissions",
         }
     }
 }

@@ -223,12 +223,12 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         password: "p2".into(),
         roles: vec![],
     };
-    let old_password = "a member had not heard of another password";
+    let old_password = "a member had not heard that the password was changed";
     for (before, asked, name) in [
         (
             vec![root(1, revoke())],
             ("bob:p1", get(), "one"),
-            "a read was decided by rights that had changed",
+            "a read was decided by outdated permissions",
         ),
         (
             vec![
@@ -237,12 +237,12 @@ fn a_member_that_had_not_heard_of_something_is_named() {
                 root(1, revoke()),
             ],
             ("bob:p1", put("two"), ""),
-            "a write was carried out after the right to it had changed",
+            "a write was decided by outdated permissions",
         ),
         (
             vec![root(1, revoke())],
             ("bob:p1", watch, "one"),
-            "a watch went on without the right to it",
+            "a watch went on after its permission was revoked",
         ),
         (
             vec![root(1, password())],
@@ -257,7 +257,7 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         (
             vec![root(1, put("two"))],
             ("root:p1", get(), "one"),
-            "a member told a value that had been replaced",
+            "a member returned a value that had been replaced",
         ),
         (
             vec![root(1, pattern("/t", true))],
@@ -293,14 +293,14 @@ fn what_else_went_wrong_is_named() {
         root(2, pattern("/s*", false)),
         (2, ("bob:p1", get(), "one")),
     ];
-    let name = "a change of a user or a role was lost to another one at the same time";
+    let name = "a change of a user or a role was overwritten by a concurrent one";
     check_name(lost, 1, name);
     let torn = vec![
         (3, ("bob:p1", other, "three")),
         root(1, revoke()),
         root(1, pattern("/u", true)),
     ];
-    let name = "a user's roles and their patterns were never together";
+    let name = "a check combined a user's roles and their permissions from different moments";
     check_name(torn, 2, name);
 }
 

@@ -6,6 +6,7 @@ mod messages;
 mod steps;
 mod stop_reason;
 mod trace;
+mod votes;
 
 pub(crate) use members::peer_url;
 pub(crate) use messages::Hindrance;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use trace::Trace;
+use votes::Votes;
 
 /// Most events of one run: those of more than a million calls, and about a gigabyte of memory. Beyond it the run is cut
 /// short as undecided, so that neither memory nor the judge drowns. A file takes more than that.
@@ -54,6 +56,8 @@ pub(crate) struct Record {
     pub(crate) unmet: Vec<(u64, String)>,
     /// Members that stopped although nobody stopped them, with what they said.
     pub(crate) stopped: Vec<(u64, StopReason, String)>,
+    /// How members have voted.
+    pub(crate) votes: Votes,
     /// Calls of which members make several: by their numbers, the client and its token.
     asked: BTreeMap<u64, (Text, Option<u64>)>,
     /// Who belongs to the cluster.
@@ -250,6 +254,20 @@ struct Watch {
 }
 
 impl Observer for Watch {
+    fn voted(&self, term: u64, candidate: u64) {
+        self.recorder
+            .record()
+            .votes
+            .sent(self.member, term, candidate);
+    }
+
+    fn recalled(&self, term: u64, candidate: u64) {
+        self.recorder
+            .record()
+            .votes
+            .recalled(self.member, term, candidate);
+    }
+
     fn observe(&self, event: Observed<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();

@@ -5,6 +5,7 @@ use super::super::error::ApiError;
 use crate::node::View;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
+use crate::planted::{Bug, planted};
 use crate::state::{Caller, KvRecord, KvRevision, Range, RawRange};
 use crate::wire::answer::key_value;
 use mvccpb::event::EventType;
@@ -153,7 +154,8 @@ fn event(
     view: &View,
 ) -> Result<mvccpb::Event, ApiError> {
     let created = !record.tombstone && record.version == 1;
-    let prev_kv = if prev_kv && !created {
+    let skipped = record.tombstone && planted(Bug::RequestOptionsC);
+    let prev_kv = if prev_kv && !created && !skipped {
         previous(at, &record, view)?
     } else {
         None

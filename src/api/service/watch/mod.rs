@@ -10,6 +10,7 @@ use super::call::{Call, Failure};
 use super::error::ApiError;
 use crate::node::{News, View, WatchStream};
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, RawRange};
 use answers::{Wishes, cancelled, created, told};
 use bytes::Bytes;
@@ -335,7 +336,7 @@ where
             return false;
         };
         let mut header = self.api.view_header(&self.stream.view());
-        header.revision = revision;
+        header.revision = revision + i64::from(planted(Bug::RequestOptionsD));
         self.ready.push_back(answers::progress(header, id));
         true
     }

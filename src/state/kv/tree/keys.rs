@@ -14,6 +14,19 @@ pub(super) struct Keys {
 }
 
 impl Keys {
+    /// Copies keys that are in order.
+    pub(super) fn new(keys: &[&[u8]]) -> Keys {
+        let mut end = 0;
+        let ends = keys.iter().map(|key| {
+            end += key.len();
+            offset(end)
+        });
+        Keys {
+            bytes: keys.concat().into(),
+            ends: ends.collect(),
+        }
+    }
+
     /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.ends.len()

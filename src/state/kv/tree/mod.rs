@@ -1,6 +1,7 @@
 //! The newest version of every key, in order of keys: a B+ tree whose clones share what has not changed since. Each node knows
 //! how many live keys lie below it and when the last of them changed, so that a range is counted without a look at each of its keys.
 
+mod bulk;
 mod keys;
 mod walk;
 

@@ -16,7 +16,7 @@ use crate::plan::Step;
 use gatehouse_judge::history::Op;
 
 /// Adds a step to the set-up that only works as long as everybody may do everything.
-fn before_auth_is_on(setup: &mut Vec<Step>, op: Op) {
+pub(super) fn before_auth_is_on(setup: &mut Vec<Step>, op: Op) {
     let is_last = |step: &Step| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());
     setup.insert(at, Step::plain(op));

@@ -16,7 +16,7 @@ const WATCH_MS_MAX: u64 = 3_600_000;
 
 /// Checks `op` if it is a transaction, a read, a grant of a lease or a watch. `depth` counts the transactions around it, itself included.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
-    if let Op::Get { revision, .. } = op
+    if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0
     {
         return wrong(field, "a revision is not negative");
@@ -30,7 +30,7 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     {
         return wrong(format!("{field}, lease"), "any number but 0");
     }
-    if let Op::Watch { .. } = op {
+    if let Op::Watch { .. } | Op::WatchWith { .. } = op {
         return watch(field, op);
     }
     let Op::Txn {
@@ -72,12 +72,19 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
 }
 
 fn watch(field: &str, op: &Op) -> Checked {
-    let Op::Watch {
+    let (Op::Watch {
         key,
         range_end,
         start_revision,
         for_ms,
-    } = op
+    }
+    | Op::WatchWith {
+        key,
+        range_end,
+        start_revision,
+        for_ms,
+        ..
+    }) = op
     else {
         return Ok(());
     };

@@ -5,7 +5,7 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// Those that simulated members can have.
-const KNOWN: [Version; 2] = [Version::OLDEST, Version::CURRENT];
+const KNOWN: [Version; 3] = [Version::OLDEST, Version::V0_2, Version::V0_3];
 
 impl Plan {
     /// Every member's own version at the beginning.
@@ -37,6 +37,6 @@ fn known(field: &str, text: &str) -> Checked {
     if text.parse().is_ok_and(|version| KNOWN.contains(&version)) {
         return Ok(());
     }
-    let names = KNOWN.map(|version| version.to_string()).join(" and ");
+    let names = KNOWN.map(|version| version.to_string()).join(", ");
     wrong(field, format!("members can have {names}, not \"{text}\""))
 }

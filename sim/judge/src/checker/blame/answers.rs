@@ -1,6 +1,7 @@
 //! What a client was told, against what the model says it should have been told.
 
 use super::names;
+use crate::checker::evidence::describe::Mistake;
 use crate::checker::evidence::{Call, describe};
 use crate::checker::findings::Accusation;
 use crate::checker::pass::Pass;
@@ -63,7 +64,10 @@ pub(crate) fn compare(
         }
         (Outcome::Unknown { .. }, _) => return None,
     };
-    let sentence = format!("{} {what}", describe::call(call));
+    let sentence = format!(
+        "{} {what}",
+        describe::wronged(pass.evidence.run, call, Mistake::Answer)
+    );
     Some(Accusation {
         event: end.event,
         property,

@@ -10,6 +10,7 @@ mod needs;
 use super::evidence::{Call, Moment, describe};
 use super::findings::Accusation;
 use super::pass::Pass;
+use crate::checker::evidence::describe::Mistake;
 use crate::history::{Op, Outcome};
 use crate::model::Refusal;
 use because::Because;
@@ -61,10 +62,17 @@ pub(crate) fn decision(
     } else {
         "at index"
     };
+    let mistake = match (reported, expected) {
+        (Ok(()), Err(Refusal::InvalidToken)) => Mistake::AcceptedToken,
+        (Ok(()), _) => Mistake::Allowed,
+        (Err(Refusal::InvalidToken), Ok(())) if call.token.is_some() => Mistake::RejectedToken,
+        (Err(_), Ok(())) => Mistake::Refused,
+        (Err(_), Err(_)) => Mistake::Answer,
+    };
     let was = words(reported);
     let sentence = format!(
         "{} was {was} {place} {index}, but {because}",
-        describe::call(call)
+        describe::wronged(pass.evidence.run, call, mistake)
     );
     Accusation {
         event: shown.event,
@@ -107,7 +115,7 @@ pub(crate) fn late(
     let was = if allowed { "answered" } else { "refused" };
     let sentence = format!(
         "{} was {was} from the state at index {}, but {because}",
-        describe::call(call),
+        describe::wronged(pass.evidence.run, call, Mistake::Outdated),
         late.index
     );
     Some(Accusation {
@@ -151,7 +159,7 @@ fn wrongly_allowed(
     let lacking = needs::lacking(accounts, user, op);
     let discloses = lacking.iter().any(|need| !need.to_write);
     let property = match (call.is_serializable(), was_granted && is_before) {
-        (true, _) if matches!(call.op, Op::Watch { .. }) => "P13",
+        (true, _) if matches!(call.op, Op::Watch { .. } | Op::WatchWith { .. }) => "P13",
         (true, _) => "P4",
         (false, true) => "P2",
         (false, false) if is_admin(call.op) && !was_granted && is_before => "P16",
@@ -250,7 +258,9 @@ fn is_admin(op: &Op) -> bool {
     !matches!(
         op,
         Op::Put { .. }
+            | Op::PutWith { .. }
             | Op::Get { .. }
+            | Op::GetWith { .. }
             | Op::Delete { .. }
             | Op::Txn { .. }
             | Op::LeaseGrant { .. }
@@ -263,7 +273,9 @@ fn is_admin(op: &Op) -> bool {
             | Op::Campaign { .. }
             | Op::Proclaim { .. }
             | Op::Resign { .. }
+            | Op::Leader { .. }
             | Op::Watch { .. }
+            | Op::WatchWith { .. }
             | Op::Login { .. }
             | Op::AuthStatus {}
     )

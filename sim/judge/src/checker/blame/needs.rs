@@ -29,10 +29,13 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<Need>) {
         });
     };
     match op {
-        Op::Get { key, range_end, .. } | Op::Watch { key, range_end, .. } => {
+        Op::Get { key, range_end, .. }
+        | Op::GetWith { key, range_end, .. }
+        | Op::Watch { key, range_end, .. }
+        | Op::WatchWith { key, range_end, .. } => {
             add(key, range_end, false);
         }
-        Op::Put { key, prev_kv, .. } => {
+        Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
             add(key, "", true);
             if *prev_kv {
                 add(key, "", false);
@@ -55,7 +58,7 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<Need>) {
         } => {
             for compare in compare {
                 needs.push(Need {
-                    span: Span::new(&compare.key, ""),
+                    span: Span::new(&compare.key, compare.range_end()),
                     to_write: false,
                     is_nested: depth > 0,
                 });

@@ -1,8 +1,45 @@
 //! Words for calls and their times, as the verdict's sentence uses them.
 
-use super::run::{Call, Moment};
-use crate::history::Outcome;
+use super::run::{Call, Moment, Run};
+use crate::history::{Op, Outcome};
 use crate::words;
+
+/// What a member did wrong with a call.
+#[derive(Clone, Copy)]
+pub(crate) enum Mistake {
+    Allowed,
+    Refused,
+    AcceptedToken,
+    RejectedToken,
+    Outdated,
+    Answer,
+}
+
+/// `n3 rejected alice's valid token`: the mistake without indexes and numbers, with which a verdict begins.
+fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
+    let user = match call.op {
+        Op::Login { user, .. } => user,
+        _ => run.user_of(call),
+    };
+    let whose = match user {
+        "" => "an anonymous client's".to_owned(),
+        user => format!("{}'s", user.escape_debug()),
+    };
+    let (member, kind) = (call.member, words::kind(call.op).trim_end_matches("-with"));
+    match mistake {
+        Mistake::Allowed => format!("n{member} wrongly allowed {whose} {kind}"),
+        Mistake::Refused => format!("n{member} wrongly refused {whose} {kind}"),
+        Mistake::AcceptedToken => format!("n{member} accepted {whose} invalid token"),
+        Mistake::RejectedToken => format!("n{member} rejected {whose} valid token"),
+        Mistake::Outdated => format!("n{member} answered {whose} {kind} from an outdated state"),
+        Mistake::Answer => format!("n{member} gave a wrong answer to {whose} {kind}"),
+    }
+}
+
+/// The mistake, and then the call that the rest of the sentence is about.
+pub(crate) fn wronged(run: &Run<'_>, wronged: &Call<'_>, how: Mistake) -> String {
+    format!("{}: {}", mistake(run, wronged, how), call(wronged))
+}
 
 /// `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(crate) fn call(call: &Call<'_>) -> String {

@@ -385,5 +385,9 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
 
 /// Whether an entry's kind is that of the operation: its tag in histories and plans, or, for a login, etcd's name.
 fn has_kind(op: &Op, kind: &str) -> bool {
-    words::kind(op) == kind || matches!(op, Op::Login { .. }) && kind == "authenticate"
+    words::kind(op) == kind
+        || matches!(
+            (op, kind),
+            (Op::Login { .. }, "authenticate") | (Op::PutWith { .. }, "put")
+        )
 }

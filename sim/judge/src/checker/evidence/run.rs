@@ -91,6 +91,7 @@ impl Call<'_> {
     pub(crate) fn is_read(&self) -> bool {
         match self.op {
             Op::Get { .. }
+            | Op::GetWith { .. }
             | Op::AuthStatus {}
             | Op::UserGet { .. }
             | Op::UserList {}
@@ -98,13 +99,15 @@ impl Call<'_> {
             | Op::RoleList {}
             | Op::LeaseTimeToLive { .. }
             | Op::Leases {}
-            | Op::Watch { .. } => true,
+            | Op::Leader { .. }
+            | Op::Watch { .. }
+            | Op::WatchWith { .. } => true,
             Op::Txn {
                 success, failure, ..
             } => success
                 .iter()
                 .chain(failure)
-                .all(|op| matches!(op, Op::Get { .. })),
+                .all(|op| matches!(op, Op::Get { .. } | Op::GetWith { .. })),
             op => op.is_maintenance(),
         }
     }

@@ -7,7 +7,8 @@ use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Evidence, describe};
 use super::findings::Findings;
 use super::pass::Pass;
-use crate::history::{Op, Outcome, Pair, place_key};
+use crate::checker::evidence::describe::Mistake;
+use crate::history::{Op, Outcome, place_key};
 use crate::model::Keyspace;
 use crate::noncommittal::NOT_LEADER;
 use std::collections::BTreeMap;
@@ -71,8 +72,9 @@ impl Queues {
         let keys = pass.model.keys();
         let opening = self.opening.range(indices.clone());
         self.waiting.extend(opening.flat_map(|(_, calls)| calls));
-        self.waiting
-            .retain(|call| !is_explained(keys, run.call(*call)));
+        self.waiting.retain(|call| {
+            !is_explained(keys, run.call(*call)) || !may_have_turn(pass, run.call(*call))
+        });
         for number in self
             .closing
             .range(indices.clone())
@@ -87,7 +89,10 @@ impl Queues {
                 continue;
             };
             let why = match (call.op, wished(call.op)) {
-                (_, Some((name, _))) => match holder(keys, name) {
+                _ if !may_have_turn(pass, call) => {
+                    "its user had lost the permission before its turn came".to_owned()
+                }
+                (_, Some((name, _))) => match keys.holder(name) {
                     Some(holder) => format!("{} had the turn", holder.key),
                     None => "nobody had the turn".to_owned(),
                 },
@@ -100,7 +105,10 @@ impl Queues {
                 }
                 false => format!("answered as done, but {why}"),
             };
-            let sentence = format!("{} was {answered}", describe::call(call));
+            let sentence = format!(
+                "{} was {answered}",
+                describe::wronged(pass.evidence.run, call, Mistake::Answer)
+            );
             findings.violation(end.event, "P19", &sentence, vec![*number]);
         }
         for number in self.left.range(indices).flat_map(|(_, calls)| calls) {
@@ -134,10 +142,11 @@ fn is_deposed(op: &Op, outcome: &Outcome) -> bool {
     matches!(op, Op::Proclaim { .. }) && message == NOT_LEADER
 }
 
-/// The key that has the turn: the one that was created first.
-fn holder<'k>(keys: &'k Keyspace, name: &str) -> Option<&'k Pair> {
-    let queue = keys.pairs(&format!("{name}/"), &format!("{name}0"), i64::MAX);
-    queue.into_iter().min_by_key(|pair| pair.create_revision)
+/// Whether the user who waits for a turn may still read the queue and write the key in it.
+fn may_have_turn(pass: &Pass<'_>, call: &Call<'_>) -> bool {
+    let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
+    let place = wished(call.op).and_then(|_| call.op.place());
+    !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
 }
 
 /// Whether the call may have been answered as it was in this state.
@@ -166,7 +175,9 @@ fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
             None => is_deposed(call.op, outcome),
         },
         op => wished(op).is_none_or(|(name, lease)| {
-            let first = holder(keys, name).filter(|first| first.key == place_key(name, lease));
+            let first = keys
+                .holder(name)
+                .filter(|first| first.key == place_key(name, lease));
             // Whoever is elected is told when its key was created.
             let told = match outcome {
                 Outcome::Ok(reply) => reply.kvs.first(),
@@ -180,7 +191,7 @@ fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
 }
 
 /// Whether the key of a call that was given up is there, and nobody has a reason to leave it: its client has neither had it
-/// before nor asked again, and may still delete it.
+/// before nor asked again, and could delete it all the time.
 fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let Some((name, lease)) = wished(call.op) else {
         return false;
@@ -188,7 +199,8 @@ fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let Some(pair) = pass.model.keys().pair(&place_key(name, lease)) else {
         return false;
     };
-    let same = |other: &&Call<'_>| other.number != call.number && other.op == call.op;
+    let same =
+        |other: &&Call<'_>| other.number != call.number && wished(other.op) == Some((name, lease));
     let mut others = pass.evidence.run.calls.values().filter(same);
     let asked_again = others.any(|other| {
         let has_ended = other.returned.map_or(usize::MAX, |(end, _)| end.event);
@@ -201,5 +213,15 @@ fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
         name: name.into(),
         lease,
     };
-    !asked_again && !had_it && pass.model.decide(call.caller(), &unlock).is_ok()
+    // A member tries to delete it until that is decided, and not again when a lost permission comes back.
+    let since = pass.evidence.bounds.window(call.number).low;
+    let place = call.op.place();
+    let in_queue = Call {
+        op: place.as_ref().unwrap_or(call.op),
+        ..call.clone()
+    };
+    let was_hindered = pass
+        .turn(&in_queue, u64::MAX)
+        .is_some_and(|turn| turn.index > since);
+    !asked_again && !had_it && !was_hindered && pass.model.decide(call.caller(), &unlock).is_ok()
 }

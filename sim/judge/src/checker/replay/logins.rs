@@ -2,6 +2,7 @@
 //! may be used is judged when it is used (P6), with the epochs that are noted here.
 
 use super::step::{Diverged, Step, strange};
+use crate::checker::evidence::describe::Mistake;
 use crate::checker::evidence::{Call, Entry, Window, describe};
 use crate::checker::findings::Findings;
 use crate::checker::pass::Pass;
@@ -58,7 +59,15 @@ pub(super) fn login(
         },
     };
     if let Some((property, what)) = objection {
-        let sentence = format!("{} {what}, at index {index}", describe::call(call));
+        let mistake = match (decision, property) {
+            (_, "P6" | "P17") => Mistake::Answer,
+            ("ok", _) => Mistake::Allowed,
+            _ => Mistake::Refused,
+        };
+        let sentence = format!(
+            "{} {what}, at index {index}",
+            describe::wronged(pass.evidence.run, call, mistake)
+        );
         findings.violation(entry.seen.event, property, &sentence, vec![call.number]);
         return Err(Diverged);
     }

@@ -69,9 +69,9 @@ impl History {
         })
     }
 
-    /// Whether the version of `key` at this place counts.
+    /// Whether the version of `key` at this place counts. A watch from the compacted revision gets all changes of that one.
     pub(super) fn keeps(&self, place: Place, key: &Bytes) -> bool {
         let is_last = || self.last.get(key) == Some(&place.at);
-        place.at.main > self.compacted || (!place.tombstone && is_last())
+        place.at.main >= self.compacted || (!place.tombstone && is_last())
     }
 }

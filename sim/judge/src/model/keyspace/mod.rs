@@ -1,5 +1,7 @@
 //! Keys and values with every version of them.
 
+mod selection;
+
 use super::fingerprint::Blend;
 use super::leases::Leases;
 use super::refusal::Refusal;
@@ -71,12 +73,25 @@ impl Keyspace {
     /// What stands against a lease, or the lease of a put; then [`Refusal::FutureRevision`] for what is not yet, and
     /// [`Refusal::Compacted`] for what is no more.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
-        self.check_each(op, &|op| self.leases.check(op))?;
+        // A put by itself is asked for its lease first, one in a transaction for its key.
+        self.leases.check(op)?;
         self.check_each(op, &|op| match op {
-            Op::Get { revision, .. } | Op::Compact { revision } if *revision > self.revision => {
+            Op::PutWith { key, options, .. }
+                if (options.ignore_value || options.ignore_lease) && self.pair(key).is_none() =>
+            {
+                Err(Refusal::KeyNotFound)
+            }
+            op => self.leases.check(op),
+        })?;
+        self.check_each(op, &|op| match op {
+            Op::Get { revision, .. } | Op::GetWith { revision, .. } | Op::Compact { revision }
+                if *revision > self.revision =>
+            {
                 Err(Refusal::FutureRevision)
             }
-            Op::Get { revision, .. } if *revision > 0 && *revision < self.compacted => {
+            Op::Get { revision, .. } | Op::GetWith { revision, .. }
+                if *revision > 0 && *revision < self.compacted =>
+            {
                 Err(Refusal::Compacted)
             }
             Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
@@ -121,7 +136,7 @@ impl Keyspace {
     /// Answers a call that only reads.
     pub(crate) fn look_up(&self, op: &Op) -> Reply {
         let mut reply = match op {
-            Op::Get { .. } => self.get(op),
+            Op::Get { .. } | Op::GetWith { .. } => self.get(op),
             Op::Txn {
                 compare,
                 success,
@@ -153,7 +168,7 @@ impl Keyspace {
             ..
         } = op
         else {
-            return Reply::default();
+            return self.select(op);
         };
         let at = if *revision > 0 { *revision } else { i64::MAX };
         let found = self.pairs(key, range_end, at);

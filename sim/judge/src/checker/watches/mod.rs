@@ -5,11 +5,14 @@
 //! A client that listened to the end must also have heard in time what there was to hear: each change (P11), and that its
 //! watch is over (P13). One whose stream broke may have missed anything.
 
+mod options;
+
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Evidence, Moment, describe};
 use super::expiry;
 use super::findings::{Accusation, Findings};
 use super::pass::Pass;
+use crate::checker::evidence::describe::Mistake;
 use crate::history::{Change, History, Op, Outcome, Watched, What};
 use crate::model::{Refusal, Watcher};
 use crate::text::Text;
@@ -117,13 +120,24 @@ impl Watches {
                 let end = watch.judge_end(pass, call, watched, is_too_late);
                 let changes = || judge_changes(pass, call, watched, is_whole);
                 let missed = || self.judge_missed(pass, watch, watched).filter(|_| is_whole);
-                end.or_else(changes).or_else(missed)
+                let options = || {
+                    let written = written(pass, call).filter(|_| is_whole)?;
+                    Some((
+                        "P11",
+                        options::judge(pass.model.keys(), call, &written)?,
+                        None,
+                    ))
+                };
+                end.or_else(changes).or_else(missed).or_else(options)
             });
             if let (Some((property, sentence, calls)), Some((end, _))) = (found, call.returned) {
                 findings.accuse(Accusation {
                     event: end.event,
                     property,
-                    sentence: format!("{} {sentence}", describe::call(call)),
+                    sentence: format!(
+                        "{} {sentence}",
+                        describe::wronged(pass.evidence.run, call, Mistake::Answer)
+                    ),
                     calls: std::iter::once(call.number).chain(calls).collect(),
                 });
             }
@@ -298,22 +312,25 @@ fn judge_changes(
 
 /// Everything that was written to the range of a watch from its start on.
 fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
-    let Op::Watch { key, range_end, .. } = call.op else {
+    let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };
     let from = first_revision(call)?;
-    Some(pass.model.keys().changes(key, range_end, from))
+    let mut changes = pass.model.keys().changes(key, range_end, from);
+    changes.retain(|change| options::is_wanted(call.op, change));
+    Some(changes)
 }
 
 /// The first revision that a watch was to be told of.
 fn first_revision(call: &Call<'_>) -> Option<i64> {
     match (call.op, call.returned) {
-        (Op::Watch { start_revision, .. }, Some((_, Outcome::Ok(reply)))) => {
-            Some(match *start_revision {
-                0 => reply.revision + 1,
-                start => start,
-            })
-        }
+        (
+            Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
+            Some((_, Outcome::Ok(reply))),
+        ) => Some(match *start_revision {
+            0 => reply.revision + 1,
+            start => start,
+        }),
         _ => None,
     }
 }

@@ -1,0 +1,203 @@
+//! Calls that read and write keys.
+
+use super::request::{bytes, unfit};
+use super::{Wire, answer};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_judge::history::{self, GetOptions, Op, Operand, Relation, Reply, SortBy};
+use pb::compare::{CompareResult, CompareTarget, TargetUnion};
+use pb::range_request::{SortOrder, SortTarget};
+use pb::request_op::Request as TxnOp;
+use tonic::{Response, Status};
+
+impl Wire<'_> {
+    /// Takes an answer in parts and puts them together.
+    async fn range_in_parts(&self, message: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+        let mut kv = self.kv.clone();
+        let whole = async {
+            let mut parts = kv.range_stream(self.request(message)).await?.into_inner();
+            let mut whole = pb::RangeResponse::default();
+            while let Some(part) = parts.message().await? {
+                let mut part = part.range_response.unwrap_or_default();
+                whole.kvs.append(&mut part.kvs);
+                part.kvs = whole.kvs;
+                whole = part;
+            }
+            match whole.header {
+                Some(_) => Ok(Response::new(whole)),
+                None => Err(Status::unknown("the answer has no last part")),
+            }
+        };
+        self.finish(whole).await
+    }
+
+    pub(super) async fn key_value(&self, op: &Op) -> Result<Reply, Status> {
+        let mut kv = self.kv.clone();
+        match txn_op(op)? {
+            TxnOp::RequestPut(message) => self
+                .finish(kv.put(self.request(message)))
+                .await
+                .map(answer::put),
+            TxnOp::RequestRange(message) if matches!(op, Op::Get { in_parts: true, .. }) => self
+                .range_in_parts(message)
+                .await
+                .map(|found| answer::range(Some(op), &found)),
+            TxnOp::RequestRange(message) => self
+                .finish(kv.range(self.request(message)))
+                .await
+                .map(|found| answer::range(Some(op), &found)),
+            TxnOp::RequestDeleteRange(message) => self
+                .finish(kv.delete_range(self.request(message)))
+                .await
+                .map(answer::delete),
+            TxnOp::RequestTxn(message) => self
+                .finish(kv.txn(self.request(message)))
+                .await
+                .map(|done| answer::txn(Some(op), done)),
+        }
+    }
+}
+
+fn txn_op(op: &Op) -> Result<TxnOp, Status> {
+    Ok(match op {
+        Op::Put {
+            key,
+            value,
+            prev_kv,
+            lease,
+        } => TxnOp::RequestPut(pb::PutRequest {
+            key: bytes(key),
+            value: bytes(value),
+            prev_kv: *prev_kv,
+            lease: *lease,
+            ..Default::default()
+        }),
+        Op::Get {
+            key,
+            range_end,
+            serializable,
+            limit,
+            revision,
+            count_only,
+            in_parts: _,
+        } => TxnOp::RequestRange(pb::RangeRequest {
+            key: bytes(key),
+            range_end: bytes(range_end),
+            serializable: *serializable,
+            limit: *limit,
+            revision: *revision,
+            count_only: *count_only,
+            ..Default::default()
+        }),
+        Op::PutWith {
+            key,
+            value,
+            prev_kv,
+            lease,
+            options,
+        } => TxnOp::RequestPut(pb::PutRequest {
+            key: bytes(key),
+            value: bytes(value),
+            prev_kv: *prev_kv,
+            lease: *lease,
+            ignore_value: options.ignore_value,
+            ignore_lease: options.ignore_lease,
+        }),
+        Op::GetWith {
+            key,
+            range_end,
+            serializable,
+            limit,
+            revision,
+            options,
+        } => TxnOp::RequestRange(pb::RangeRequest {
+            key: bytes(key),
+            range_end: bytes(range_end),
+            serializable: *serializable,
+            limit: *limit,
+            revision: *revision,
+            ..filtered_and_sorted(options)
+        }),
+        Op::Delete {
+            key,
+            range_end,
+            prev_kv,
+        } => TxnOp::RequestDeleteRange(pb::DeleteRangeRequest {
+            key: bytes(key),
+            range_end: bytes(range_end),
+            prev_kv: *prev_kv,
+        }),
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        } => TxnOp::RequestTxn(pb::TxnRequest {
+            compare: compare.iter().map(comparison).collect(),
+            success: branch(success)?,
+            failure: branch(failure)?,
+        }),
+        other => return Err(unfit(other)),
+    })
+}
+
+fn branch(ops: &[Op]) -> Result<Vec<pb::RequestOp>, Status> {
+    ops.iter()
+        .map(|op| {
+            Ok(pb::RequestOp {
+                request: Some(txn_op(op)?),
+            })
+        })
+        .collect()
+}
+
+fn comparison(compare: &history::Compare) -> pb::Compare {
+    let (relation, operand) = compare.terms();
+    let result = match relation {
+        Relation::Equals => CompareResult::Equal,
+        Relation::Differs => CompareResult::NotEqual,
+        Relation::Greater => CompareResult::Greater,
+        Relation::Less => CompareResult::Less,
+    };
+    let (target, operand) = match operand {
+        Operand::Condition(_) => unreachable!("conditions do not nest"),
+        Operand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
+        Operand::Value(value) => (CompareTarget::Value, TargetUnion::Value(bytes(value))),
+        Operand::Version(version) => (CompareTarget::Version, TargetUnion::Version(*version)),
+        Operand::ModRevision(revision) => (CompareTarget::Mod, TargetUnion::ModRevision(*revision)),
+        Operand::CreateRevision(revision) => (
+            CompareTarget::Create,
+            TargetUnion::CreateRevision(*revision),
+        ),
+    };
+    pb::Compare {
+        result: result.into(),
+        target: target.into(),
+        key: bytes(&compare.key),
+        target_union: Some(operand),
+        range_end: bytes(compare.range_end()),
+    }
+}
+
+fn filtered_and_sorted(options: &GetOptions) -> pb::RangeRequest {
+    let target = match options.sort_by {
+        SortBy::Key => SortTarget::Key,
+        SortBy::Version => SortTarget::Version,
+        SortBy::CreateRevision => SortTarget::Create,
+        SortBy::ModRevision => SortTarget::Mod,
+        SortBy::Value => SortTarget::Value,
+    };
+    let order = match (options.descending, target) {
+        (true, _) => SortOrder::Descend,
+        (false, SortTarget::Key) => SortOrder::None,
+        (false, _) => SortOrder::Ascend,
+    };
+    pb::RangeRequest {
+        sort_target: target.into(),
+        sort_order: order.into(),
+        keys_only: options.keys_only,
+        min_mod_revision: options.min_mod_revision,
+        max_mod_revision: options.max_mod_revision,
+        min_create_revision: options.min_create_revision,
+        max_create_revision: options.max_create_revision,
+        ..Default::default()
+    }
+}

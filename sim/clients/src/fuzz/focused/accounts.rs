@@ -1,0 +1,98 @@
+//! Calls about users and roles that broad plans leave out: with `root`, with unknown names, and with ranges that hold nothing.
+
+use crate::chance::Rng;
+use crate::fuzz::cast::{ALICES_ROLE, ROLES, USERS, grant, login_as, password};
+use gatehouse_judge::history::{Grant, GrantKind, Op};
+
+/// A question that changes nothing.
+pub(super) fn question(rng: &mut Rng) -> Op {
+    match rng.between(1, 7) {
+        1 => Op::AuthStatus {},
+        2 => Op::UserList {},
+        3 => Op::RoleList {},
+        4 | 5 => Op::UserGet {
+            user: rng.one_of(&USERS).into(),
+        },
+        _ => Op::RoleGet {
+            role: rng.one_of(&ROLES).into(),
+        },
+    }
+}
+
+/// A change of permissions that is likely to succeed, and to matter.
+pub(super) fn regrant(rng: &mut Rng) -> Vec<Op> {
+    let (mut role, mut grant) = (rng.one_of(&ROLES), grant(rng));
+    if rng.chance(0.3) {
+        (role, grant.key, grant.range_end) = (ALICES_ROLE, "a".into(), "c".into());
+    }
+    let revoke = Op::RevokePermission {
+        role: role.into(),
+        key: grant.key.clone(),
+        range_end: grant.range_end.clone(),
+    };
+    let mut ops = vec![Op::GrantPermission {
+        role: role.into(),
+        grant,
+    }];
+    ops.extend(rng.chance(0.3).then_some(revoke));
+    ops.extend(rng.chance(0.4).then(|| Op::RoleGet { role: role.into() }));
+    ops
+}
+
+/// A call at the edge of the rules. Root keeps its password, so that the final check can log in whenever auth is on.
+pub(super) fn oddity(rng: &mut Rng) -> Vec<Op> {
+    let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
+    let (user, password) = (name.into(), password(name, 1).into());
+    let role = rng.one_of(&["root", "root", ALICES_ROLE, "none"]).into();
+    let op = match rng.between(1, 12) {
+        1 => Op::UserAdd { user, password },
+        2 => Op::UserDelete { user },
+        3 => Op::ChangePassword { user, password },
+        4 => Op::GrantRole { user, role },
+        5 => Op::RevokeRole { user, role },
+        6 => Op::RoleAdd { role },
+        7 => Op::RoleDelete { role },
+        8 => Op::RoleGet { role },
+        9 => Op::AuthEnable {},
+        10 => {
+            let (key, end) = rng.one_of(&[("b", "a"), ("b", "b"), ("a", "a\0")]);
+            let grant = Grant {
+                kind: GrantKind::Readwrite,
+                key: key.into(),
+                range_end: end.into(),
+            };
+            Op::GrantPermission { role, grant }
+        }
+        11 => Op::UserGet { user },
+        _ => return without_root(rng),
+    };
+    vec![op]
+}
+
+/// Tries to switch auth on while root, or its role, is missing.
+fn without_root(rng: &mut Rng) -> Vec<Op> {
+    let root = || "root".into();
+    let loss = match rng.between(1, 3) {
+        1 => Op::UserDelete { user: root() },
+        2 => Op::RevokeRole {
+            user: root(),
+            role: root(),
+        },
+        _ => Op::AuthDisable {},
+    };
+    vec![
+        Op::AuthDisable {},
+        loss,
+        Op::AuthEnable {},
+        Op::UserAdd {
+            user: root(),
+            password: password("root", 1).into(),
+        },
+        Op::GrantRole {
+            user: root(),
+            role: root(),
+        },
+        Op::AuthEnable {},
+        login_as("root"),
+    ]
+}

@@ -1,0 +1,95 @@
+//! Focused plans: short and dense, with one topic and one kind of trouble. Clients make many calls of the topic, with every option
+//! that those have, while the trouble takes its course. Such a plan costs less than a broad one, and reaches what needs several
+//! steps in the right order.
+
+mod accounts;
+mod queues;
+mod relay;
+mod requests;
+mod stage;
+mod tokens;
+mod trouble;
+mod upkeep;
+mod workload;
+
+use super::cast::Cast;
+use super::menu::Menu;
+use super::profile::Profile;
+use super::signed;
+use crate::chance::Rng;
+use crate::plan::{Plan, Span};
+use stage::Stage;
+use trouble::Trouble;
+
+/// What the clients do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Topic {
+    Keys,
+    Accounts,
+    Leases,
+    Watches,
+    Freshness,
+    Queues,
+    Tokens,
+    Upkeep,
+}
+
+const TOPICS: [(u64, Topic); 8] = [
+    (3, Topic::Keys),
+    (4, Topic::Accounts),
+    (4, Topic::Leases),
+    (4, Topic::Watches),
+    (4, Topic::Freshness),
+    (4, Topic::Queues),
+    (3, Topic::Tokens),
+    (1, Topic::Upkeep),
+];
+
+/// Share of the default profile's plans with signed tokens.
+const SIGNED: f64 = 0.3;
+
+/// Fills a plan in which nobody does anything.
+pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
+    let is_signed = profile == Profile::Jwt || profile == Profile::Default && rng.chance(SIGNED);
+    let mut topics = TOPICS.to_vec();
+    // The judge does not know that a member may clean up after a waiter whose signed token has become old.
+    topics.retain(|(_, topic)| !is_signed || *topic != Topic::Queues);
+    let topic = Menu::all_of(&topics).draw(rng);
+    let trouble = match topic {
+        // An alarm whose end is lost would stay for ever.
+        Topic::Upkeep => Trouble::None,
+        Topic::Freshness => rng.one_of(&[Trouble::Elections, Trouble::LateMessages, Trouble::Lag]),
+        _ => Trouble::draw(profile, rng),
+    };
+    let mut cast = Cast::draw(rng);
+    cast.auth_on = true;
+    plan.setup = cast.setup();
+    plan.network.latency_ms = Span { low: 1, high: 5 };
+    let mut stage = Stage::new(plan);
+    trouble.arrange(&mut stage, rng);
+    match topic {
+        Topic::Keys => workload::keys(&mut stage, rng),
+        Topic::Accounts => workload::accounts(&mut stage, rng),
+        Topic::Leases => workload::leases(&mut stage, rng),
+        Topic::Watches => workload::watches(&mut stage, rng),
+        Topic::Freshness => workload::freshness(&mut stage, rng),
+        Topic::Queues => queues::add(&mut stage, rng),
+        Topic::Tokens => tokens::add(&mut stage, rng),
+        Topic::Upkeep => upkeep::add(&mut stage, rng),
+    }
+    if stage.plan.cluster.members > 1
+        && matches!(topic, Topic::Accounts | Topic::Freshness | Topic::Tokens)
+    {
+        relay::add(&mut stage, rng);
+    }
+    let mut plan = stage.plan;
+    if is_signed {
+        let mut tokens = signed::tokens(&plan.cluster, rng);
+        // Broad plans have the other methods, which take longer than the rest of a call.
+        tokens.method = "HS256".to_owned();
+        tokens.verify_only.clear();
+        signed::clients(&mut plan.clients, &tokens, &plan.cluster, rng);
+        plan.cluster.signed_tokens = Some(tokens);
+    }
+    plan
+}

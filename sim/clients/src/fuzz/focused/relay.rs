@@ -1,0 +1,55 @@
+//! A client that changes something at one member, and at once relies on the change at another.
+
+use super::stage::{Stage, after};
+use crate::chance::Rng;
+use crate::fuzz::cast::{login_as, password};
+use crate::fuzz::data_calls::{local_get, plain_put};
+use crate::plan::{MemberName, Members, Step};
+use gatehouse_judge::history::Op;
+
+const ROUNDS: u64 = 5;
+
+pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
+    let behind = stage
+        .laggard
+        .map_or(Members::Named(MemberName::Follower), Members::One);
+    let pause = stage.lasts_ms / ROUNDS;
+    let client = stage.client("root", Members::Named(MemberName::Leader), Vec::new());
+    for round in 0..ROUNDS {
+        let (changes, reliance) = draw(round, rng);
+        let mut changes = changes.into_iter();
+        client
+            .steps
+            .extend(changes.next().map(|first| after(0, pause, first)));
+        client.steps.extend(changes.map(Step::plain));
+        let mut step = Step::plain(reliance);
+        step.when.member = Some(behind.clone());
+        // Root keeps its own token.
+        step.when.session = matches!(step.op, Op::Login { .. }).then(|| "other".to_owned());
+        client.steps.push(step);
+    }
+}
+
+/// Changes, and a call that must see them.
+fn draw(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
+    let name = format!("new-{round}");
+    let text = || name.as_str().into();
+    let role = Op::RoleAdd { role: text() };
+    let user = Op::UserAdd {
+        user: text(),
+        password: password(&name, 1).into(),
+    };
+    let lease = 20 + round.cast_signed();
+    let grant = Op::LeaseGrant { lease, ttl: 60 };
+    match rng.between(1, 10) {
+        1 | 2 => (vec![role, login_as("root")], plain_put("d", &name)),
+        3 => (vec![role, login_as("root")], local_get("d")),
+        4 => (vec![role], Op::RoleGet { role: text() }),
+        5 => (vec![role], Op::AuthStatus {}),
+        6 => (vec![user], login_as(&name)),
+        7 => (vec![user], Op::UserList {}),
+        8 => (vec![grant], Op::LeaseTimeToLive { lease, keys: true }),
+        9 => (vec![grant], Op::LeaseKeepAlive { lease }),
+        _ => (vec![grant], Op::Leases {}),
+    }
+}

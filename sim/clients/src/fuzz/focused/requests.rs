@@ -1,0 +1,243 @@
+//! Requests for keys, with all their options.
+
+use crate::chance::Rng;
+use crate::fuzz::cast::{KEYS, RANGES};
+use gatehouse_judge::history::{
+    Compare, GetOptions, Op, Operand, PutOptions, Relation, SortBy, WatchOptions,
+};
+use gatehouse_judge::text::Text;
+
+/// The leases that requests name.
+pub(super) const LEASES: [i64; 3] = [1, 2, 3];
+
+/// The requests of one plan.
+pub(super) struct Requests {
+    /// Share of the puts with a lease.
+    leased: f64,
+    /// Revisions at which history is compacted. Reads and watches ask for them and their neighbours.
+    landmarks: [i64; 3],
+    values: u64,
+}
+
+impl Requests {
+    pub(super) fn new(leased: f64, rng: &mut Rng) -> Requests {
+        let landmarks = [rng.number(3, 8), rng.number(7, 14), rng.number(12, 24)];
+        Requests {
+            leased,
+            landmarks,
+            values: 0,
+        }
+    }
+
+    pub(super) fn put(&mut self, rng: &mut Rng) -> Op {
+        self.values += 1;
+        let (key, prev_kv) = (rng.one_of(&KEYS).into(), rng.chance(0.3));
+        let options = PutOptions {
+            ignore_value: rng.chance(0.12),
+            ignore_lease: rng.chance(0.12),
+        };
+        let is_leased = !options.ignore_lease && rng.chance(self.leased);
+        let lease = if is_leased { rng.one_of(&LEASES) } else { 0 };
+        // Long values take another way to the disk.
+        let width = if rng.chance(0.05) { 220 } else { 0 };
+        let value = match options.ignore_value {
+            true => Text::default(),
+            false => format!("v{:0width$}", self.values).into(),
+        };
+        if options == PutOptions::default() {
+            return Op::Put {
+                key,
+                value,
+                prev_kv,
+                lease,
+            };
+        }
+        Op::PutWith {
+            key,
+            value,
+            prev_kv,
+            lease,
+            options,
+        }
+    }
+
+    /// A read, which may come in parts if it stands `alone`.
+    pub(super) fn get(&self, alone: bool, rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
+        let revision = self.revision(0.25, rng);
+        if rng.chance(0.4) {
+            let (count_only, in_parts) = (rng.chance(0.25), alone && rng.chance(0.3));
+            return Op::Get {
+                key,
+                range_end,
+                serializable,
+                limit,
+                revision,
+                count_only,
+                in_parts,
+            };
+        }
+        let fields = [
+            SortBy::Version,
+            SortBy::CreateRevision,
+            SortBy::ModRevision,
+            SortBy::Value,
+        ];
+        let options = Box::new(GetOptions {
+            sort_by: if rng.chance(0.5) {
+                rng.one_of(&fields)
+            } else {
+                SortBy::Key
+            },
+            descending: rng.chance(0.3),
+            keys_only: rng.chance(0.2),
+            min_mod_revision: self.revision(0.12, rng),
+            max_mod_revision: self.revision(0.12, rng),
+            min_create_revision: self.revision(0.12, rng),
+            max_create_revision: self.revision(0.12, rng),
+        });
+        Op::GetWith {
+            key,
+            range_end,
+            serializable,
+            limit,
+            revision,
+            options,
+        }
+    }
+
+    pub(super) fn delete(rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        Op::Delete {
+            key,
+            range_end,
+            prev_kv: rng.chance(0.4),
+        }
+    }
+
+    /// A transaction with at most `depth` levels inside it.
+    pub(super) fn txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
+        if rng.chance(0.4) {
+            return self.txn_of_one(depth, rng);
+        }
+        let compare = (0..rng.between(0, 2)).map(|_| self.compare(rng)).collect();
+        let last = if rng.chance(0.3) { 4 } else { 10 };
+        let [success, failure] = [(); 2].map(|()| {
+            let ops = (0..rng.between(0, 3)).map(|_| match rng.between(1, last) {
+                1..=4 => self.get(false, rng),
+                5 => Requests::delete(rng),
+                6 if depth > 0 => self.txn(depth - 1, rng),
+                _ => self.put(rng),
+            });
+            ops.collect()
+        });
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        }
+    }
+
+    /// A transaction with a single part, so that one permission decides about it.
+    fn txn_of_one(&mut self, depth: u64, rng: &mut Rng) -> Op {
+        let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
+        let branch = if rng.chance(0.7) {
+            &mut success
+        } else {
+            &mut failure
+        };
+        match rng.between(1, 5) {
+            1 => compare.push(self.compare(rng)),
+            2 => branch.push(self.get(false, rng)),
+            3 => branch.push(Requests::delete(rng)),
+            4 if depth > 0 => branch.push(self.txn_of_one(depth - 1, rng)),
+            _ => branch.push(self.put(rng)),
+        }
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        }
+    }
+
+    pub(super) fn compact(&self, rng: &mut Rng) -> Op {
+        Op::Compact {
+            revision: rng.one_of(&self.landmarks),
+        }
+    }
+
+    pub(super) fn watch(&self, for_ms: u64, rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        let options = WatchOptions {
+            no_put: rng.chance(0.1),
+            no_delete: rng.chance(0.15),
+            prev_kv: rng.chance(0.5),
+            progress: rng.chance(0.4),
+            twin: rng.chance(0.3),
+        };
+        Op::WatchWith {
+            key,
+            range_end,
+            start_revision: self.revision(0.5, rng),
+            for_ms,
+            options,
+        }
+    }
+
+    fn compare(&self, rng: &mut Rng) -> Compare {
+        let (key, range_end) = target(rng);
+        let operand = match rng.between(1, 5) {
+            1 => Operand::Value(rng.one_of(&["", "first", "v3"]).into()),
+            2 => Operand::Version(rng.number(0, 3)),
+            3 => Operand::ModRevision(self.revision(0.8, rng)),
+            4 => Operand::CreateRevision(self.revision(0.8, rng)),
+            _ => Operand::Lease(rng.number(0, 2)),
+        };
+        let relations = [
+            Relation::Equals,
+            Relation::Differs,
+            Relation::Greater,
+            Relation::Less,
+        ];
+        Compare::new(key, range_end, rng.one_of(&relations), operand)
+    }
+
+    /// With this `chance` a revision at or beside a landmark, else 0.
+    fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
+        if rng.chance(chance) {
+            rng.one_of(&self.landmarks) + rng.one_of(&[-1, 0, 0, 1])
+        } else {
+            0
+        }
+    }
+}
+
+fn target(rng: &mut Rng) -> (Text, Text) {
+    let (key, range_end) = match rng.between(1, 4) {
+        1 => (rng.one_of(&KEYS), ""),
+        // What alice may use at first.
+        2 => ("a", "c"),
+        _ => rng.one_of(&RANGES),
+    };
+    (key.into(), range_end.into())
+}
+
+/// A call about a lease.
+pub(super) fn lease_call(rng: &mut Rng) -> Op {
+    let lease = rng.one_of(&LEASES);
+    match rng.between(1, 12) {
+        1..=3 => Op::LeaseGrant {
+            lease,
+            // The last is a second more than any lease may have.
+            ttl: rng.one_of(&[1, 1, 1, 2, 2, 2, 0, 9_000_000_001]),
+        },
+        4 | 5 => Op::LeaseRevoke { lease },
+        6..=8 => Op::LeaseKeepAlive { lease },
+        9 => Op::Leases {},
+        _ => Op::LeaseTimeToLive {
+            lease,
+            keys: rng.chance(0.8),
+        },
+    }
+}

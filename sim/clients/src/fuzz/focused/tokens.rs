@@ -1,0 +1,48 @@
+//! Users with several short-lived tokens each: some are used, some forgotten, and some pushed out by newer ones.
+
+use super::stage::{Stage, after};
+use crate::chance::Rng;
+use crate::fuzz::admin_calls::AdminCalls;
+use crate::fuzz::cast::login_as;
+use crate::fuzz::data_calls::{local_get, plain_put};
+
+const TTL_MS: u64 = 1_000;
+
+pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
+    let tokens = &mut stage.plan.tokens;
+    tokens.ttl_ms = TTL_MS;
+    if rng.chance(0.5) {
+        tokens.per_user_max = rng.between(3, 4);
+        tokens.total_max = rng.one_of(&[6, 8, tokens.total_max]);
+    }
+    for user in ["alice", "alice", "boss"] {
+        let pause = 2 * stage.lasts_ms.max(2 * TTL_MS) / 14;
+        let client = stage.client(user, stage.somewhere(rng), Vec::new());
+        client.retry = false;
+        let mut sessions = 0;
+        for _ in 0..14 {
+            let (op, session) = if sessions == 0 || rng.chance(0.2) {
+                sessions += 1;
+                (login_as(user), sessions)
+            } else if rng.chance(0.5) {
+                (local_get("a"), rng.between(1, sessions))
+            } else {
+                (plain_put("a", user), rng.between(1, sessions))
+            };
+            let mut step = after(0, pause, op);
+            step.when.session = Some(format!("token-{session}"));
+            client.steps.push(step);
+        }
+        if rng.chance(0.25) {
+            // With the first token, which must have expired by then.
+            client
+                .steps
+                .push(after(4 * TTL_MS, 5 * TTL_MS, plain_put("a", "late")));
+        }
+    }
+    let calls = AdminCalls::new(rng);
+    let ops = (0..rng.between(0, 4))
+        .flat_map(|_| calls.draw(rng))
+        .collect();
+    stage.client("root", stage.ahead(), ops);
+}

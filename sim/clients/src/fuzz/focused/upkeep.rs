@@ -1,0 +1,40 @@
+//! Alarms and learners, asked for in every wrong order, by root and by those who may not.
+
+use super::requests::{Requests, lease_call};
+use super::stage::{ANONYMOUS, Stage};
+use crate::chance::Rng;
+use crate::plan::Members;
+use gatehouse_judge::history::Op;
+
+/// For a single member. Its learners never start, so it remains a majority.
+pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
+    stage.plan.cluster.spares = 2;
+    let learner = |new| Op::MemberAdd { new, learner: true };
+    let calls = [
+        learner(2),
+        learner(3),
+        Op::MemberPromote { new: 3 },
+        Op::MemberPromote { new: 2 },
+        Op::MemberList {},
+        Op::MoveLeader { to: 2 },
+        Op::Defragment {},
+        Op::Alarms {},
+        Op::AlarmRaise { of: 1 },
+        Op::AlarmDisarm { of: 1 },
+    ];
+    for user in ["root", "alice", ANONYMOUS] {
+        let mut ops: Vec<Op> = (0..14).filter_map(|_| rng.pick(&calls).cloned()).collect();
+        ops.extend([2, 2, 1].map(|old| Op::MemberRemove { old }));
+        ops.push(Op::AlarmDisarm { of: 1 });
+        let client = stage.client(user, Members::One(1), ops);
+        client.retry = user == "root";
+    }
+    let mut requests = Requests::new(0.1, rng);
+    let ops = (0..40).map(|_| match rng.between(1, 5) {
+        1 => requests.put(rng),
+        2 => Requests::delete(rng),
+        3 => lease_call(rng),
+        _ => requests.txn(1, rng),
+    });
+    stage.client("boss", Members::One(1), ops.collect());
+}

@@ -1,0 +1,249 @@
+//! Topics that are a mix of calls, made by root and by users with different permissions.
+
+use super::accounts::{oddity, question, regrant};
+use super::requests::{LEASES, Requests, lease_call};
+use super::stage::{ANONYMOUS, Stage, after};
+use crate::chance::Rng;
+use crate::fuzz::admin_calls::AdminCalls;
+use crate::fuzz::cast::{ORDINARY, login_as};
+use crate::fuzz::menu::Menu;
+use gatehouse_judge::history::{Grant, GrantKind, Op};
+
+use Kind::{
+    Admin, Compact, Delete, Get, Glance, Lease, Login, Oddity, Put, Question, Regrant, Txn,
+};
+
+/// After so many calm milliseconds the judge demands what is overdue, such as an event of a watch.
+const OVERDUE_MS: u64 = 2_300;
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Put,
+    Get,
+    Delete,
+    Txn,
+    Compact,
+    /// A short watch.
+    Glance,
+    Lease,
+    Login,
+    Admin,
+    Regrant,
+    Question,
+    Oddity,
+}
+
+/// Draws the calls of one plan.
+struct Workload {
+    requests: Requests,
+    admin: AdminCalls,
+}
+
+impl Workload {
+    /// `leased` is the share of the puts with a lease.
+    fn new(leased: f64, rng: &mut Rng) -> Workload {
+        Workload {
+            requests: Requests::new(leased, rng),
+            admin: AdminCalls::new(rng),
+        }
+    }
+
+    /// Adds a client with `count` calls of the `mix`. Root stays with members that keep up, so that there is something to miss.
+    fn add(
+        &mut self,
+        stage: &mut Stage,
+        user: &str,
+        count: u64,
+        mix: &[(u64, Kind)],
+        rng: &mut Rng,
+    ) {
+        // A single member answers twice as many calls for the same cost.
+        let count = if stage.plan.cluster.members == 1 {
+            2 * count
+        } else {
+            count
+        };
+        let menu = Menu::all_of(mix);
+        let ops = (0..count)
+            .flat_map(|_| self.draw(menu.draw(rng), user, rng))
+            .collect();
+        let member = if user == "root" {
+            stage.ahead()
+        } else {
+            stage.somewhere(rng)
+        };
+        stage.client(user, member, ops).retry = user == "root" || rng.chance(0.6);
+    }
+
+    /// Adds two users who are no admins, and sometimes a client without a token.
+    fn users(&mut self, stage: &mut Stage, count: u64, mix: &[(u64, Kind)], rng: &mut Rng) {
+        // Dave has no other role, so he may only read or only write.
+        let (role, kind) = (
+            || "half".into(),
+            rng.one_of(&[GrantKind::Read, GrantKind::Write]),
+        );
+        let grant = Grant {
+            kind,
+            key: "a".into(),
+            range_end: "d".into(),
+        };
+        stage.prepare(Op::RoleAdd { role: role() });
+        stage.prepare(Op::GrantPermission {
+            role: role(),
+            grant,
+        });
+        stage.prepare(Op::GrantRole {
+            user: "dave".into(),
+            role: role(),
+        });
+        for user in ["alice", rng.one_of(&["bob", "dave", "dave"])] {
+            self.add(stage, user, count, mix, rng);
+        }
+        if rng.chance(0.3) {
+            self.add(stage, ANONYMOUS, count / 2, mix, rng);
+        }
+    }
+
+    fn draw(&mut self, kind: Kind, user: &str, rng: &mut Rng) -> Vec<Op> {
+        let requests = &mut self.requests;
+        vec![match kind {
+            Put => requests.put(rng),
+            Get => requests.get(true, rng),
+            Delete => Requests::delete(rng),
+            Txn => requests.txn(2, rng),
+            Compact => requests.compact(rng),
+            Glance => requests.watch(30, rng),
+            Lease => lease_call(rng),
+            Login => login_as(user),
+            Question => question(rng),
+            Admin => return self.admin.draw(rng),
+            Regrant => return regrant(rng),
+            Oddity => return oddity(rng),
+        }]
+    }
+}
+
+fn grant_leases(stage: &mut Stage, ttl: i64) {
+    for lease in LEASES.into_iter().skip(1) {
+        stage.prepare(Op::LeaseGrant { lease, ttl });
+    }
+}
+
+/// Reads, writes and transactions around compactions.
+pub(super) fn keys(stage: &mut Stage, rng: &mut Rng) {
+    grant_leases(stage, 60);
+    let mut workload = Workload::new(0.2, rng);
+    let mix = [
+        (8, Put),
+        (8, Get),
+        (2, Delete),
+        (8, Txn),
+        (2, Compact),
+        (1, Glance),
+    ];
+    workload.add(stage, "root", 30, &mix, rng);
+    workload.add(stage, "boss", 10, &[(3, Get), (1, Regrant)], rng);
+    workload.users(stage, 12, &mix, rng);
+}
+
+/// Changes of users and roles, by admins and by those who may not.
+pub(super) fn accounts(stage: &mut Stage, rng: &mut Rng) {
+    if rng.chance(0.5) {
+        stage.prepare(Op::RoleAdd {
+            role: "root".into(),
+        });
+    }
+    let mut workload = Workload::new(0.0, rng);
+    let mix = [(4, Admin), (3, Regrant), (3, Question), (3, Oddity)];
+    workload.add(stage, "root", 16, &mix, rng);
+    workload.add(stage, "boss", 6, &mix, rng);
+    let mix = [
+        (3, Put),
+        (4, Get),
+        (1, Delete),
+        (3, Question),
+        (2, Admin),
+        (1, Oddity),
+        (1, Login),
+    ];
+    workload.users(stage, 14, &mix, rng);
+}
+
+/// Leases that users with different permissions share, and that end.
+pub(super) fn leases(stage: &mut Stage, rng: &mut Rng) {
+    grant_leases(stage, rng.number(1, 2));
+    let mut workload = Workload::new(0.7, rng);
+    let mix = [
+        (7, Put),
+        (2, Get),
+        (1, Delete),
+        (2, Txn),
+        (10, Lease),
+        (1, Regrant),
+    ];
+    workload.add(stage, "root", 22, &mix, rng);
+    workload.users(stage, 13, &mix, rng);
+    // Nobody else touches this one, and its renewals meet its expiry.
+    let lease = 9;
+    let keeper = stage.client("root", stage.ahead(), Vec::new());
+    keeper
+        .steps
+        .push(after(0, 1_000, Op::LeaseGrant { lease, ttl: 1 }));
+    for _ in 0..rng.between(0, 2) {
+        keeper
+            .steps
+            .push(after(950, 1_060, Op::LeaseKeepAlive { lease }));
+    }
+    if rng.chance(0.6) {
+        // Nobody renews these, and the run goes on until they are overdue.
+        let grants = (10..15).map(|lease| Op::LeaseGrant { lease, ttl: 2 });
+        let witness = stage.client("root", stage.ahead(), grants.collect());
+        let end = 3_000 + OVERDUE_MS;
+        witness.steps.push(after(end, end, Op::Leases {}));
+    }
+}
+
+/// Watches that stay open while keys, permissions and the history change.
+pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
+    grant_leases(stage, rng.number(1, 3));
+    let mut workload = Workload::new(0.15, rng);
+    let mix = [
+        (10, Put),
+        (3, Delete),
+        (3, Txn),
+        (rng.between(0, 2), Compact),
+    ];
+    let first = stage.plan.clients.len();
+    workload.add(stage, "root", 24, &mix, rng);
+    workload.add(
+        stage,
+        "root",
+        rng.between(1, 4),
+        &[(2, Admin), (1, Regrant)],
+        rng,
+    );
+    workload.add(stage, "boss", 6, &[(1, Glance)], rng);
+    let is_calm = stage.plan.faults.is_empty();
+    let for_ms = stage.lasts_ms + if is_calm { 2 * OVERDUE_MS } else { 800 };
+    for user in ["root", "boss", "alice", "alice", rng.one_of(&ORDINARY)] {
+        let watch = after(0, 400, workload.requests.watch(for_ms, rng));
+        let watcher = stage.client(user, stage.somewhere(rng), Vec::new());
+        watcher.steps.push(watch);
+    }
+    // An event is overdue only if the cluster was calm for a while before it as well.
+    for client in stage.plan.clients[first..].iter_mut().filter(|_| is_calm) {
+        client.steps[0] = after(OVERDUE_MS, OVERDUE_MS, client.steps[0].op.clone());
+    }
+}
+
+/// Every kind of read, right behind writes at other members.
+pub(super) fn freshness(stage: &mut Stage, rng: &mut Rng) {
+    let mut workload = Workload::new(0.0, rng);
+    for _ in 0..2 {
+        workload.add(stage, "root", 14, &[(10, Put), (1, Regrant)], rng);
+    }
+    for _ in 0..3 {
+        let mix = [(5, Get), (2, Txn), (3, Question), (2, Lease), (1, Put)];
+        workload.add(stage, "boss", 14, &mix, rng);
+    }
+}

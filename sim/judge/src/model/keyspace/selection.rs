@@ -1,0 +1,69 @@
+//! Reads that filter and sort.
+
+use super::Keyspace;
+use crate::history::{GetOptions, Op, Pair, Reply, SortBy};
+use crate::text::Text;
+
+impl Keyspace {
+    /// The answer to a range with options, without a header. Its count is that of the whole range.
+    pub(super) fn select(&self, op: &Op) -> Reply {
+        let Op::GetWith {
+            key,
+            range_end,
+            limit,
+            revision,
+            options,
+            ..
+        } = op
+        else {
+            return Reply::default();
+        };
+        let at = if *revision > 0 { *revision } else { i64::MAX };
+        let found = self.pairs(key, range_end, at);
+        let count = i64::try_from(found.len()).unwrap_or(i64::MAX);
+        let mut kvs: Vec<Pair> = found
+            .into_iter()
+            .filter(|pair| is_wanted(options, pair))
+            .cloned()
+            .collect();
+        kvs.sort_by(|a, b| {
+            let (a, b) = if options.descending { (b, a) } else { (a, b) };
+            match options.sort_by {
+                SortBy::Key => a.key.cmp(&b.key),
+                SortBy::Version => a.version.cmp(&b.version),
+                SortBy::CreateRevision => a.create_revision.cmp(&b.create_revision),
+                SortBy::ModRevision => a.mod_revision.cmp(&b.mod_revision),
+                SortBy::Value => a.value.cmp(&b.value),
+            }
+        });
+        let wanted = kvs.len();
+        if let Ok(most @ 1..) = usize::try_from(*limit) {
+            kvs.truncate(most);
+        }
+        if options.keys_only {
+            kvs.iter_mut().for_each(|pair| pair.value = Text::default());
+        }
+        let leases = kvs.iter().map(|pair| self.leases.of(&pair.key));
+        let names = GetOptions::names(*revision, leases, kvs.len() < wanted);
+        Reply {
+            kvs,
+            count,
+            names,
+            ..Reply::default()
+        }
+    }
+
+    /// The key that has the turn in the queue of a lock or an election: the one that was created first.
+    pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
+        let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), i64::MAX);
+        queue.into_iter().min_by_key(|pair| pair.create_revision)
+    }
+}
+
+fn is_wanted(options: &GetOptions, pair: &Pair) -> bool {
+    let is_above = |revision: i64, highest: i64| highest != 0 && revision > highest;
+    pair.mod_revision >= options.min_mod_revision
+        && pair.create_revision >= options.min_create_revision
+        && !is_above(pair.mod_revision, options.max_mod_revision)
+        && !is_above(pair.create_revision, options.max_create_revision)
+}

@@ -1,0 +1,47 @@
+//! Bulk loading: a tree is built from its leaves upwards, and no node is copied or split.
+
+use super::keys::Keys;
+use super::{BRANCH_MAX, Child, KEY_BYTES_MAX, LEAF_MAX, Node, Tree};
+use crate::state::kv::version::Latest;
+
+impl Tree {
+    /// The tree of keys that come in order, none twice.
+    pub(in crate::state::kv) fn from_sorted<'k>(
+        keys: impl Iterator<Item = (&'k [u8], Latest)>,
+    ) -> Tree {
+        let mut nodes = level(keys, LEAF_MAX, |keys, latest| Node::Leaf { keys, latest });
+        while nodes.len() > 1 {
+            nodes = level(nodes.into_iter(), BRANCH_MAX, |from, children| {
+                Node::Branch { from, children }
+            });
+        }
+        let root = nodes.pop().map(|(_, root)| root).unwrap_or_default();
+        Tree { root }
+    }
+}
+
+/// Packs `items` into nodes of at most `most`, and gives each node with its first key.
+fn level<'k, T>(
+    items: impl Iterator<Item = (&'k [u8], T)>,
+    most: usize,
+    node: impl Fn(Keys, Vec<T>) -> Node,
+) -> Vec<(&'k [u8], Child)> {
+    let mut items = items.peekable();
+    let mut nodes = Vec::new();
+    while let Some(&(first, _)) = items.peek() {
+        let (mut keys, mut packed) = (Vec::with_capacity(most), Vec::with_capacity(most));
+        let mut bytes = 0;
+        // Two fit however long their keys are, so that each level is smaller than the one below it.
+        while keys.len() < most
+            && let Some((key, item)) =
+                items.next_if(|(key, _)| keys.len() < 2 || bytes + key.len() <= KEY_BYTES_MAX)
+        {
+            bytes += key.len();
+            keys.push(key);
+            packed.push(item);
+        }
+        packed.shrink_to_fit();
+        nodes.push((first, Child::new(node(Keys::new(&keys), packed))));
+    }
+    nodes
+}
