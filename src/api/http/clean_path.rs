@@ -24,6 +24,10 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'@');
 
 pub(super) async fn redirect(request: Request, next: Next) -> Response {
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !request.uri().path().split('%').skip(1).all(is_escape) {
+        return (StatusCode::BAD_REQUEST, "400 Bad Request").into_response();
+    }
     match clean(request.uri()) {
         Some(place) => (StatusCode::MOVED_PERMANENTLY, [(header::LOCATION, place)]).into_response(),
         None => next.run(request).await,

@@ -460,3 +460,20 @@ fn etcdctl_manages_users_and_roles() {
     let members = ctl(&["member", "list"]);
     assert!(members.contains("isLeader=true"), "{members}");
 }
+
+#[test]
+fn names_of_fields_may_have_any_case() {
+    let both = Both::start();
+    user(
+        &both,
+        json!({ "User": "u", "PASSWORD": "pw", "Roles": ["a", "b"] }),
+    );
+    let (_, answer) = user(
+        &both,
+        json!({ "user": "u", "password": "new", "Revoke": ["a"] }),
+    );
+    assert_eq!(answer["roles"], json!(["b"]));
+    let role = json!({ "Role": "r", "Permissions": { "KV": { "Read": ["/a"] } } });
+    let (_, answer) = put(&both, "roles", "r", role);
+    assert_eq!(answer["permissions"]["kv"]["read"], json!(["/a"]));
+}

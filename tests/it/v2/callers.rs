@@ -323,11 +323,16 @@ fn a_certificate_names_its_user() {
     let url = format!("{}/v2", cluster.members[0].client_url());
     let ask = |name: &str, method: &str, path: &str, body: &str| {
         let authority = format!("{TLS}/ca.crt");
+        // Root has a password instead of a certificate of its own.
+        let (name, login): (_, &[&str]) = match name {
+            "root" => ("nameless", &["-u", "root:pw"]),
+            name => (name, &[]),
+        };
         let [own, key] = ["crt", "key"].map(|kind| format!("{TLS}/{name}.{kind}"));
         let keys = ["--cacert", &authority, "--cert", &own, "--key", &key];
         let url = format!("{url}/{path}");
         let request = ["-X", method, "-d", body, "-w", "%{http_code}", &url];
-        let answer = curl(&[&keys[..], &request].concat());
+        let answer = curl(&[&keys[..], login, &request].concat());
         answer[answer.len() - 3..].to_owned()
     };
     let role = r#"{"role":"alice","permissions":{"kv":{"read":[],"write":["/hers"]}}}"#;
@@ -356,5 +361,17 @@ fn a_certificate_names_its_user() {
         ("nameless", "auth/enable", "401"),
     ] {
         assert_eq!(ask(name, "PUT", path, ""), status, "{name} {path}");
+    }
+    let guest =
+        r#"{"role":"guest","revoke":{"kv":{"write":["/*"]}},"grant":{"kv":{"write":["/foo*"]}}}"#;
+    for (name, method, path, body, status) in [
+        ("root", "PUT", "auth/roles/guest", guest, "200"),
+        ("nameless", "PUT", "keys/foo", "", "201"),
+        ("nameless", "PUT", "keys/bar", "", "401"),
+        // From here on her certificate names no user.
+        ("root", "DELETE", "auth/users/alice", "", "200"),
+        ("alice", "PUT", "keys/hers", "", "401"),
+    ] {
+        assert_eq!(ask(name, method, path, body), status, "{name} {path}");
     }
 }

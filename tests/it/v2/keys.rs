@@ -1,6 +1,7 @@
 //! Keys and directories.
 
 use super::both::{Both, FORM};
+use crate::http::ask::ask;
 use serde_json::json;
 
 #[test]
@@ -198,7 +199,7 @@ fn a_refresh_has_a_time_to_live_and_no_value() {
 #[test]
 fn other_methods_are_refused_without_a_cluster_id() {
     let both = Both::start();
-    for method in ["TRACE", "PATCH"] {
+    for method in ["CONNECT", "TRACE", "PATCH"] {
         assert_eq!(both.says(&format!("{method} /v2/keys/a"), "").0, 405);
     }
 }
@@ -317,6 +318,11 @@ fn names_that_follow_on_each_other_are_numbers_of_changes() {
     assert_eq!(both.says("POST /v2/keys", "value=1").0, 201);
     let (_, answer) = both.says("GET /v2/keys/q?sorted=true", "");
     assert_eq!(answer["node"]["nodes"].as_array().unwrap().len(), 3);
+    for address in both.addresses() {
+        let node = &ask(address, "POST /v2/keys/q", &[], "").json()["node"];
+        let index = node["createdIndex"].as_u64().unwrap();
+        assert_eq!(node["key"], format!("/q/{index:020}"));
+    }
 }
 
 #[test]

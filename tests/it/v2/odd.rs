@@ -167,3 +167,28 @@ fn signs_that_mean_something_elsewhere_are_letters_in_names() {
     }
     both.says("GET /v2/keys/?sorted=true", "");
 }
+
+#[test]
+fn a_path_that_names_nothing_is_refused() {
+    let both = Both::start();
+    for (what, status) in [
+        ("PUT /v2/keys/%zz", 400),
+        ("PUT /v2/keys/a%", 400),
+        ("GET /v2/members/x", 404),
+        ("PUT /v2/keysa", 404),
+    ] {
+        assert_eq!(both.says(what, "").0, status, "{what}");
+    }
+}
+
+#[test]
+fn a_failure_inside_the_cluster_is_error_300() {
+    // A cluster of that version cannot write over the v2 API.
+    let cluster = Cluster::start(1, &["--enable-v2", "--emulated-version=0.1"]);
+    let address = cluster.members[0].address();
+    let answer = ask(&address, "PUT /v2/keys/a", &[], "");
+    assert_eq!(
+        (answer.status, &answer.json()["errorCode"]),
+        (500, &json!(300))
+    );
+}

@@ -1,6 +1,7 @@
 //! Requests that wait for a change.
 
 use super::both::Both;
+use crate::harness::eventually;
 use crate::http::ask::{Answer, ask};
 use serde_json::{Value, json};
 use std::thread;
@@ -113,7 +114,9 @@ fn a_stream_has_a_line_for_each_change() {
             .unwrap();
         String::from_utf8(curl.stdout).unwrap()
     });
-    thread::sleep(Duration::from_millis(700));
+    let watchers = || ask(both.address(), "GET /v2/stats/store", &[], "").json()["watchers"].take();
+    eventually("the watch", || (watchers() == 1).then_some(()));
+    thread::sleep(Duration::from_millis(200));
     for value in ["one", "two", "three"] {
         both.does(&format!("PUT /v2/keys/d/{value}"), "value=1");
     }
@@ -123,4 +126,7 @@ fn a_stream_has_a_line_for_each_change() {
         line["node"]["key"].as_str().unwrap().to_owned()
     });
     assert_eq!(keys.collect::<Vec<_>>(), ["/d/one", "/d/two", "/d/three"]);
+    eventually("the end of the watch whose client has left", || {
+        (watchers() == 0).then_some(())
+    });
 }

@@ -45,6 +45,13 @@ pub(super) async fn leader(State(v2): State<V2>, request: Request) -> Response {
     })
 }
 
+pub(super) async fn other(State(v2): State<V2>, request: Request) -> Response {
+    if !is_get(&request.into_parts().0) {
+        return not_allowed("GET");
+    }
+    v2.marked(message(StatusCode::NOT_FOUND, "Not found"))
+}
+
 fn member(id: u64, member: &MemberRecord) -> Value {
     object!({
         "id": format!("{id:x}"),

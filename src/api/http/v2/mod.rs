@@ -34,6 +34,7 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
         .route("/v2/members", any(members::members))
         .route("/v2/members/", any(members::members))
         .route("/v2/members/leader", any(members::leader))
+        .route("/v2/members/{*other}", any(members::other))
         .route("/v2/stats/self", any(members::own_statistics))
         .route("/v2/stats/leader", any(members::leader_statistics))
         .route("/v2/stats/store", any(members::store_statistics))

@@ -212,10 +212,18 @@ fn role_in(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str>
     Ok(change)
 }
 
-/// A field that is missing, or `null`, is as good as an empty one.
+/// A field that is missing, or `null`, is as good as an empty one. As in Go, the case of its name does not matter.
 fn field<'v>(value: &'v Value, name: &str) -> Result<&'v Value, &'static str> {
     match value {
-        Value::Object(fields) => Ok(fields.get(name).unwrap_or(&Value::Null)),
+        Value::Object(fields) => {
+            let alike = || {
+                fields
+                    .iter()
+                    .find(|(key, _)| key.eq_ignore_ascii_case(name))
+                    .map(|(_, value)| value)
+            };
+            Ok(fields.get(name).or_else(alike).unwrap_or(&Value::Null))
+        }
         Value::Null => Ok(&Value::Null),
         _ => Err(NO_JSON),
     }
