@@ -184,7 +184,12 @@ impl Identity {
 /// Why certificates cannot be checked: because of the revocation lists of `revoked`, or of what else came from `place`.
 fn unusable(cause: VerifierBuilderError, revoked: &Path, place: &Path) -> TlsError {
     match &cause {
-        VerifierBuilderError::InvalidCrl(_) => wrong(revoked, cause),
+        VerifierBuilderError::InvalidCrl(_) => wrong(
+            revoked,
+            format!(
+                "{cause}; it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
+            ),
+        ),
         _ => wrong(place, cause),
     }
 }
