@@ -1,6 +1,7 @@
 //! Keeps histories in the report directory: of every failing run, and of the first run of each scenario.
 
-use gatehouse_judge::history_file::{HistoryError, write_history};
+use gatehouse_judge::history::{History, What};
+use gatehouse_judge::history_file::{HistoryError, read_history, write_history};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
 use gatehouse_sim::run::Run;
@@ -50,7 +51,11 @@ impl ReportDirectory {
             .bug
             .map(|slug| format!("-{}", slug.replace('/', "-")))
             .unwrap_or_default();
-        let path = self.free(&format!("{}-{}{bug}", run.scenario, run.seed));
+        let name = format!("{}-{}{bug}", run.scenario, run.seed);
+        let path = self.free(&name);
+        if read_history(&path).is_ok_and(|stored| is_of_another_plan(&stored, &run.history)) {
+            self.set_aside(&path, &name)?;
+        }
         write_history(&path, &run.history)?;
         if !run.trace.is_empty() {
             let file = path.with_extension("trace");
@@ -58,6 +63,23 @@ impl ReportDirectory {
                 .map_err(|cause| HistoryError::Io { file, cause })?;
         }
         Ok(Some(path))
+    }
+
+    /// Gives the history that an earlier command stored at `path`, and its plan, the next free number.
+    fn set_aside(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
+        let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
+        let aside = paths
+            .find(|path| !path.exists())
+            .expect("there is always another number");
+        for extension in ["jsonl", "toml"] {
+            let file = path.with_extension(extension);
+            // A plan stays as well: it may be the very one that somebody has changed and runs.
+            if file.exists() {
+                std::fs::copy(&file, aside.with_extension(extension))
+                    .map_err(|cause| HistoryError::Io { file, cause })?;
+            }
+        }
+        Ok(())
     }
 
     /// Where the next history of this name goes. Two plans may have one name, and each keeps its own.
@@ -86,6 +108,17 @@ impl ReportDirectory {
     }
 }
 
+/// One build, plan and seed are one run: so if other things happened, the plan was another. Not every command keeps messages.
+fn is_of_another_plan(stored: &History, new: &History) -> bool {
+    let [a, b] = [stored, new].map(|history| {
+        history
+            .events
+            .iter()
+            .filter(|event| !matches!(event.what, What::Messages { .. } | What::Over { .. }))
+    });
+    stored.header.commit == new.header.commit && !a.eq(b)
+}
+
 /// Writes a plan beside the history of a run of it: whoever wants to cut it down needs no seed for it. Gives its file.
 ///
 /// # Errors
@@ -101,6 +134,27 @@ pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, History
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_command_replaces_the_history_of_the_same_plan_only() {
+        let directory = tempfile::TempDir::new().unwrap();
+        for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
+            let text = format!(
+                "version = 1\nname = 'mine'\n[[client]]\nname = 'c'\nsteps = [{{ do = 'get', key = '{key}' }}]"
+            );
+            let plan: Plan = toml::from_str(&text).unwrap();
+            let run = gatehouse_sim::run::run(&plan.into(), 1, &Default::default());
+            let mut reports = ReportDirectory::new(directory.path().to_owned()).unwrap();
+            assert!(
+                reports
+                    .offer(&run)
+                    .unwrap()
+                    .unwrap()
+                    .ends_with("mine-1.jsonl")
+            );
+            assert_eq!(directory.path().read_dir().unwrap().count(), files);
+        }
+    }
 
     #[test]
     fn two_plans_of_one_name_keep_a_history_each() {
