@@ -4,6 +4,7 @@ use crate::history::{
     Change, Compare, Grant, GrantKind, LeaseNote, Op, Outcome, Pair, Reply, TokenNote, V2Ask,
     Watched,
 };
+use serde_json::json;
 
 /// Pairs that a sentence shows of an answer; more would hide the point.
 const PAIRS_SHOWN: usize = 3;
@@ -69,7 +70,35 @@ pub fn kind(op: &Op) -> &'static str {
 
 /// The operation with what it is about.
 pub fn op(op: &Op) -> String {
-    let kind = kind(op);
+    let options = match op {
+        Op::PutWith { options, .. } => json!(options),
+        Op::WatchWith { options, .. } => json!(options),
+        Op::GetWith {
+            options,
+            limit,
+            revision,
+            ..
+        } => {
+            let mut all = json!(options);
+            (all["limit"], all["revision"]) = (json!(limit), json!(revision));
+            all
+        }
+        _ => return subject(op),
+    };
+    let given = options
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, value)| **value != 0);
+    let given: Vec<String> = given
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    format!("{} [{}]", subject(op), given.join(" "))
+}
+
+/// The operation without its options.
+fn subject(op: &Op) -> String {
+    let kind = kind(op).trim_end_matches("-with");
     match op {
         Op::Login { user, .. }
         | Op::UserAdd { user, .. }
@@ -195,13 +224,23 @@ pub fn reply(reply: &Reply) -> String {
         let inner: Vec<String> = reply.responses.iter().map(self::reply).collect();
         parts.push(format!("branch {branch} ({})", inner.join("; ")));
     }
-    if !reply.names.is_empty() {
-        parts.push(reply.names.join(" "));
-    }
     parts.extend(reply.permissions.iter().map(grant));
-    parts.extend(reply.kvs.iter().take(PAIRS_SHOWN).map(pair));
-    if reply.kvs.len() > PAIRS_SHOWN {
+    // The pairs of a watch are those before its changes.
+    let pairs = if reply.watched.is_some() {
+        &[]
+    } else {
+        &reply.kvs[..]
+    };
+    parts.extend(pairs.iter().take(PAIRS_SHOWN).map(pair));
+    if pairs.len() > PAIRS_SHOWN {
         parts.push("…".to_owned());
+    }
+    match (reply.names.is_empty(), parts.last_mut()) {
+        (true, _) => {}
+        (false, Some(last)) if !pairs.is_empty() => {
+            *last += &format!(" ({})", reply.names.join(", "))
+        }
+        (false, _) => parts.push(reply.names.join(" ")),
     }
     if reply.count != 0 {
         parts.push(format!("count {}", reply.count));
@@ -291,7 +330,7 @@ pub fn grant(grant: &Grant) -> String {
     format!("{kind} {}", range(&grant.key, &grant.range_end))
 }
 
-fn range(key: &str, range_end: &str) -> String {
+pub(crate) fn range(key: &str, range_end: &str) -> String {
     match range_end {
         "" => key.escape_debug().to_string(),
         "\0" => format!("{} and up", key.escape_debug()),

@@ -16,7 +16,7 @@ pub(super) struct Data {
     commit: Option<String>,
     verdict: VerdictKind,
     property: Option<String>,
-    sentence: String,
+    pub(super) sentence: String,
     explanation: Vec<String>,
     /// Calls that the sentence names.
     named: Vec<u64>,
@@ -41,7 +41,7 @@ pub(super) struct Call {
     pub(super) token: Option<u64>,
     pub(super) from: u64,
     /// None if its client never heard of it again.
-    to: Option<u64>,
+    pub(super) to: Option<u64>,
     pub(super) op: String,
     /// `ok`, `refused` or `unknown`.
     end: &'static str,
@@ -210,7 +210,7 @@ impl Reading {
                     member.leads.push((at, *leader, *term));
                 }
             }
-            What::Fault { what } => self.faults.push((at, what.clone())),
+            What::Fault { what } => self.fault(at, what),
             What::Healed => self.faults.push((at, "everything is healed".to_owned())),
             What::Over { failure } => {
                 let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
@@ -228,6 +228,17 @@ impl Reading {
             | What::Signed(_)
             | What::Clock { .. } => {}
         }
+    }
+
+    fn fault(&mut self, at: u64, what: &str) {
+        // A member without power cannot report that it does not lead any more.
+        let killed = what
+            .strip_prefix("kill n")
+            .and_then(|number| number.parse().ok());
+        if let Some(member) = killed.and_then(|number| self.member(number)) {
+            member.leads.push((at, false, 0));
+        }
+        self.faults.push((at, what.to_owned()));
     }
 
     fn call(&mut self, number: u64) -> Option<&mut Call> {

@@ -70,3 +70,22 @@ steps = [{ do = "put", key = "</script><b>", value = "1" }]
     assert!(!page.contains("</script><b>"));
     assert!(page.contains("\\u003c/script>\\u003cb>") || page.contains("\\u003c/script>"));
 }
+
+#[test]
+fn a_story_has_the_cause_of_the_failure() {
+    for (scenario, bug, cause) in [
+        // Both happen while the failing call is under way.
+        (
+            "lock-revoked",
+            Bug::LockOutlivesPermission,
+            "grant-permission app read",
+        ),
+        ("new-enemy", Bug::SerializableNoRecheckA, "put s/"),
+        // No call is to blame.
+        ("restless-leaders", Bug::VoteNotStored, "kill n3"),
+    ] {
+        let (_, run) = page_of(bug, &scenarios::named(scenario).unwrap().plan);
+        let story = story(&run.history, &run.verdict);
+        assert!(story.iter().any(|line| line.contains(cause)), "{story:#?}");
+    }
+}

@@ -34,7 +34,10 @@ fn is_definite(status: &Status) -> bool {
         return true;
     }
     match status.code() {
-        Code::Unknown => Refusal::from_message(status.message()) == Some(Refusal::VerifyOnly),
+        Code::Unknown => matches!(
+            Refusal::from_message(status.message()),
+            Some(Refusal::VerifyOnly | Refusal::NobodyElected)
+        ),
         Code::InvalidArgument
         | Code::NotFound
         | Code::AlreadyExists

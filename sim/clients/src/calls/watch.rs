@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
-/// Id of the watch that [`WatchOptions::twin`] opens first.
-const TWIN: i64 = 7;
+/// Ids of the equal watches that are opened before and behind the one that counts.
+const TWINS: [i64; 2] = [7, 8];
 
 /// Id in answers that concern the whole stream.
 const WHOLE_STREAM: i64 = -1;
@@ -87,16 +87,22 @@ fn requests(
     listening: Duration,
 ) -> impl Stream<Item = pb::WatchRequest> {
     let mut timed = Vec::new();
-    if options.twin {
-        let twin = pb::WatchCreateRequest {
-            watch_id: TWIN,
+    let ids = [
+        options.twin.then_some(TWINS[0]),
+        Some(0),
+        options.twin_behind.then_some(TWINS[1]),
+    ];
+    for watch_id in ids.into_iter().flatten() {
+        let create = pb::WatchCreateRequest {
+            watch_id,
             ..create.clone()
         };
-        let cancel = pb::WatchCancelRequest { watch_id: TWIN };
-        timed.push((Duration::ZERO, RequestUnion::CreateRequest(twin)));
-        timed.push((listening / 2, RequestUnion::CancelRequest(cancel)));
+        timed.push((Duration::ZERO, RequestUnion::CreateRequest(create)));
+        if watch_id != 0 {
+            let cancel = pb::WatchCancelRequest { watch_id };
+            timed.push((listening / 2, RequestUnion::CancelRequest(cancel)));
+        }
     }
-    timed.push((Duration::ZERO, RequestUnion::CreateRequest(create)));
     for number in (0..PROGRESS_REQUESTS).filter(|_| options.progress) {
         let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
         timed.push((listening / PROGRESS_REQUESTS * number, progress));
@@ -132,7 +138,7 @@ async fn listen(
 ) {
     let watched = reply.watched.get_or_insert_default();
     while let Ok(Some(answer)) = answers.message().await {
-        if answer.watch_id == TWIN {
+        if answer.created || TWINS.contains(&answer.watch_id) {
             continue;
         }
         if answer.watch_id == WHOLE_STREAM {

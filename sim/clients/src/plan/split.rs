@@ -48,7 +48,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for Split<
             .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;
         let rest = others.try_into().map_err(|error: toml::de::Error| {
             A::Error::custom(format!(
-                "{} (always allowed: {})",
+                "{} (always allowed at the outermost level: {})",
                 error.message(),
                 self.own.join(", ")
             ))

@@ -17,7 +17,8 @@ const SHOWN: usize = 4;
 struct Subjects<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
-    keys: BTreeSet<&'h str>,
+    /// Keys and range ends.
+    keys: BTreeSet<(&'h str, &'h str)>,
 }
 
 impl<'h> Subjects<'h> {
@@ -42,14 +43,15 @@ impl<'h> Subjects<'h> {
             | Op::RevokePermission { role, .. } => {
                 self.roles.insert(role);
             }
-            Op::Put { key, .. }
-            | Op::PutWith { key, .. }
-            | Op::Get { key, .. }
-            | Op::GetWith { key, .. }
-            | Op::Delete { key, .. }
-            | Op::Watch { key, .. }
-            | Op::WatchWith { key, .. } => {
-                self.keys.insert(key);
+            Op::Put { key, .. } | Op::PutWith { key, .. } => {
+                self.keys.insert((key, ""));
+            }
+            Op::Get { key, range_end, .. }
+            | Op::GetWith { key, range_end, .. }
+            | Op::Delete { key, range_end, .. }
+            | Op::Watch { key, range_end, .. }
+            | Op::WatchWith { key, range_end, .. } => {
+                self.keys.insert((key, range_end));
             }
             Op::Txn {
                 success, failure, ..
@@ -136,11 +138,14 @@ impl<'h> Subjects<'h> {
             };
             let _ = write!(line, "; {}: {grants}", role.escape_debug());
         }
-        for key in self.keys.iter().take(SHOWN) {
-            let _ = match model.keys().pair(key) {
-                Some(pair) => write!(line, "; {}", words::pair(pair)),
-                None => write!(line, "; no {}", key.escape_debug()),
-            };
+        for (key, range_end) in self.keys.iter().take(SHOWN) {
+            let pairs = model.keys().pairs(key, range_end, i64::MAX);
+            if pairs.is_empty() {
+                let _ = write!(line, "; no {}", words::range(key, range_end));
+            }
+            for pair in pairs.into_iter().take(SHOWN) {
+                let _ = write!(line, "; {}", words::pair(pair));
+            }
         }
         line
     }

@@ -164,7 +164,9 @@ fn good_token(pass: &Pass<'_>, call: &Call<'_>, login: u64) -> String {
         return good;
     }
     let (member, issued) = (call.member, token.index);
-    format!("{good}: n{member} had applied index {seen}, the token's login stands at {issued}")
+    format!(
+        "{good}: n{member} had applied the log up to index {seen}, and the token was issued at index {issued}"
+    )
 }
 
 fn report(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal, findings: &mut Findings) {

@@ -48,7 +48,7 @@ impl GetOptions {
     /// `revision` the leases are left out, since the model does not keep them.
     pub fn names(revision: i64, leases: impl Iterator<Item = i64>, more: bool) -> Vec<Text> {
         let leases = leases.filter(|_| revision == 0);
-        let leases = leases.map(|lease| format!("lease={lease}").into());
+        let leases = leases.map(|lease| format!("lease {lease}").into());
         leases.chain(more.then(|| "more".into())).collect()
     }
 }
@@ -90,4 +90,7 @@ pub struct WatchOptions {
     /// Open an equal watch on the same stream first, and cancel it halfway.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin: bool,
+    /// The same, but the equal watch is opened second.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub twin_behind: bool,
 }

@@ -70,11 +70,13 @@ pub enum Refusal {
     VerifyOnly,
     /// A put that keeps the value or the lease of a key that does not exist.
     KeyNotFound,
+    /// Leader of an election without candidates.
+    NobodyElected,
 }
 
 impl Refusal {
     /// Every refusal.
-    pub const ALL: [Refusal; 33] = [
+    pub const ALL: [Refusal; 34] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
         Refusal::OldRevision,
@@ -108,6 +110,7 @@ impl Refusal {
         Refusal::BadTransferee,
         Refusal::VerifyOnly,
         Refusal::KeyNotFound,
+        Refusal::NobodyElected,
     ];
 
     /// Whether it says who the members are, or how they are, and nothing else.
@@ -167,6 +170,7 @@ impl Refusal {
                 "re-configuration failed due to not enough started members"
             }
             Refusal::KeyNotFound => "key not found",
+            Refusal::NobodyElected => "election: no leader",
             Refusal::NotLeader => "not leader",
             Refusal::BadTransferee => "bad leader transferee",
             Refusal::VerifyOnly => "token signing attempted with verify-only key",

@@ -189,7 +189,11 @@ fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> Stri
     let names: Vec<String> = deepest
         .iter()
         .map(|id| {
-            let lost = if set.contains(id) { "" } else { " (assumed)" };
+            let lost = if set.contains(id) {
+                ""
+            } else {
+                " (assumed to have taken effect)"
+            };
             format!("{}{lost}", calls[*id].number)
         })
         .collect();

@@ -118,23 +118,22 @@ fn comment(history: &History, mut verdict: Verdict) -> Verdict {
             ));
             verdict.explanation.extend(found.lines);
         }
-        Settled::Ordered | Settled::Misfit { .. } => {
+        Settled::Misfit { sentence, .. } => verdict.explanation.push(format!(
+            "the clients' answers alone raise a doubt as well: {sentence}"
+        )),
+        Settled::Ordered => {
             if verdict.property.as_deref() == Some("LIN") {
                 verdict.sentence.push_str(
                     "; the order that members recorded is wrong, although another explains what clients were told",
                 );
             }
             verdict.explanation.push(
-                "only the members' logs show this: some order of the calls explains all answers that clients got"
+                "only the members' logs show this: some order of the calls explains all answers that clients got, given that serializable reads may be outdated"
                     .to_owned(),
             );
         }
-        Settled::Open { .. } => verdict
-            .explanation
-            .push("whether clients alone could tell is not settled within the budget".to_owned()),
-        Settled::Unreadable { sentence, .. } => verdict
-            .explanation
-            .push(format!("clients alone could not tell: {sentence}")),
+        // That the search has no opinion explains nothing.
+        Settled::Open { .. } | Settled::Unreadable { .. } => {}
     }
     verdict
 }

@@ -19,7 +19,7 @@ use crate::linearizability::{History as Calls, Pending, check};
 use crate::verdict::{Verdict, VerdictKind};
 use call::{Answer, Call, Seen};
 use model::Rules;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The property that a wrong answer breaks.
 const PROPERTY: &str = "P20";
@@ -29,6 +29,8 @@ pub(crate) struct Apart {
     calls: Calls<Rules>,
     /// The same with what each member must have known.
     seen: Calls<Rules>,
+    /// The member that each call was sent to.
+    members: BTreeMap<u64, u64>,
     /// What is left, if anything was asked of it.
     pub(crate) rest: Option<History>,
 }
@@ -40,13 +42,15 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
         _ => false,
     };
     history.events.iter().find(is_v2)?;
-    let mut own = BTreeSet::new();
+    let mut members = BTreeMap::new();
     let mut others = 0;
     let mut rest = Vec::with_capacity(history.events.len());
     for event in &history.events {
         let is_own = match &event.what {
-            What::Invoke { call, op, .. } if matches!(**op, Op::V2 { .. }) => own.insert(*call),
-            What::Return { call, .. } => own.contains(call),
+            What::Invoke {
+                call, op, member, ..
+            } if matches!(**op, Op::V2 { .. }) => members.insert(*call, *member).is_none(),
+            What::Return { call, .. } => members.contains_key(call),
             _ => false,
         };
         if !is_own {
@@ -62,6 +66,7 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
     Some(Apart {
         calls: read(history, false),
         seen: read(history, true),
+        members,
         rest: (others > 0).then_some(rest),
     })
 }
@@ -167,9 +172,19 @@ impl Apart {
                 if !says.is_empty() {
                     says += ": ";
                 }
+                // The sentence names one call: the one that has no place.
+                let is_named = |(call, _): &(&u64, &u64)| {
+                    verdict
+                        .sentence
+                        .contains(&format!("(call {call}) has no place"))
+                };
+                let member = self.members.iter().find(is_named);
+                let who = member.map_or_else(String::new, |(_, member)| {
+                    format!("n{member} gave a wrong answer: ")
+                });
                 Verdict {
                     property: Some(PROPERTY.to_owned()),
-                    sentence: format!("over the v2 API, {says}{}", verdict.sentence),
+                    sentence: format!("{who}over the v2 API, {says}{}", verdict.sentence),
                     ..verdict
                 }
             }

@@ -52,12 +52,14 @@ impl Model for Rules {
     fn tell(&self, call: &Call, answer: Option<&Answer>) -> String {
         let who = match call.user.as_str() {
             "" => "a guest".to_owned(),
-            user => format!("{user} with {}", call.password),
+            user => format!("{user} with password {}", call.password),
         };
         let answer = match answer {
-            None => "nobody knows with what end".to_owned(),
+            None => "outcome unknown".to_owned(),
             Some(Answer::Done) => "done".to_owned(),
-            Some(Answer::Value(value)) => format!("told {}", value.escape_debug()),
+            Some(Answer::Value(value)) => {
+                format!("answered with the value `{}`", value.escape_debug())
+            }
             Some(Answer::Denied) => "denied".to_owned(),
             Some(Answer::Refused) => "refused".to_owned(),
         };
@@ -71,7 +73,7 @@ impl Model for Rules {
         for (name, user) in &auth.users {
             let roles: Vec<&str> = user.roles.iter().map(Text::as_str).collect();
             parts.push(format!(
-                "{name}: {}, roles [{}]",
+                "{name}: password {}, roles [{}]",
                 user.password,
                 roles.join(" ")
             ));

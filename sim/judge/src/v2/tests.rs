@@ -184,8 +184,8 @@ fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
     };
     let verdict = apart(&history_of(calls, late)).unwrap().judge();
     assert_eq!(verdict.kind, VerdictKind::Violation, "{name}: {verdict}");
-    let said = format!("over the v2 API, {name}: ");
-    assert!(verdict.sentence.starts_with(&said), "{name}: {verdict}");
+    let said = format!(" gave a wrong answer: over the v2 API, {name}: ");
+    assert!(verdict.sentence.contains(&said), "{name}: {verdict}");
 }
 
 fn put(value: &str) -> V2Ask {
@@ -312,7 +312,9 @@ fn what_nothing_explains_has_no_name() {
     let verdict = apart(&history(calls)).unwrap().judge();
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(
-        verdict.sentence.starts_with("over the v2 API, no order"),
+        verdict
+            .sentence
+            .contains(" gave a wrong answer: over the v2 API, no order"),
         "{verdict}"
     );
 }

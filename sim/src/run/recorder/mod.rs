@@ -265,7 +265,7 @@ impl Observer for Watch {
         self.recorder
             .record()
             .votes
-            .recalled(self.member, term, candidate);
+            .recalled(self.member, term, candidate, micros(moment().0));
     }
 
     fn observe(&self, event: Observed<'_>) {

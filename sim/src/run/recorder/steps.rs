@@ -30,7 +30,7 @@ impl Record {
         });
         let outcome = Outcome::Unknown {
             code: "Unknown".into(),
-            message: "told to nobody but the member".into(),
+            message: "an internal step, whose result only the member learns".into(),
         };
         self.push(What::Return { call, outcome });
     }

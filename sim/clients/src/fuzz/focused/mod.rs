@@ -59,6 +59,8 @@ pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
         // An alarm whose end is lost would stay for ever.
         Topic::Upkeep => Trouble::None,
         Topic::Freshness => rng.one_of(&[Trouble::Elections, Trouble::LateMessages, Trouble::Lag]),
+        // A snapshot takes open watches over changes that their member never applied.
+        Topic::Watches if rng.chance(0.25) => Trouble::Snapshot,
         _ => Trouble::draw(profile, rng),
     };
     let mut cast = Cast::draw(rng);

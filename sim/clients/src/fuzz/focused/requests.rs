@@ -169,12 +169,14 @@ impl Requests {
 
     pub(super) fn watch(&self, for_ms: u64, rng: &mut Rng) -> Op {
         let (key, range_end) = target(rng);
+        let twin = rng.chance(0.3);
         let options = WatchOptions {
             no_put: rng.chance(0.1),
             no_delete: rng.chance(0.15),
             prev_kv: rng.chance(0.5),
             progress: rng.chance(0.4),
-            twin: rng.chance(0.3),
+            twin,
+            twin_behind: !twin && rng.chance(0.6),
         };
         Op::WatchWith {
             key,

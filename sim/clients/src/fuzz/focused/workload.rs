@@ -224,7 +224,12 @@ pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
     );
     workload.add(stage, "boss", 6, &[(1, Glance)], rng);
     let is_calm = stage.plan.faults.is_empty();
-    let for_ms = stage.lasts_ms + if is_calm { 2 * OVERDUE_MS } else { 800 };
+    let for_ms = stage.lasts_ms
+        + if is_calm || rng.chance(0.6) {
+            2 * OVERDUE_MS + 500
+        } else {
+            800
+        };
     for user in ["root", "boss", "alice", "alice", rng.one_of(&ORDINARY)] {
         let watch = after(0, 400, workload.requests.watch(for_ms, rng));
         let watcher = stage.client(user, stage.somewhere(rng), Vec::new());

@@ -251,6 +251,13 @@ impl<'h> Run<'h> {
             && call.returned.is_none()
         {
             call.decisions += 1;
+            // The view in which a twin was opened says nothing of the watch itself.
+            if let Op::WatchWith { options, .. } = call.op
+                && options.twin_behind
+                && call.decisions > 1 + u64::from(options.twin)
+            {
+                return;
+            }
             call.served = Some(Served {
                 member,
                 index,

@@ -166,15 +166,20 @@ impl Watches {
     fn judge_missed(&self, pass: &Pass<'_>, watch: &Open, watched: &Watched) -> Option<Found> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
-        // When the member had come so far, if that is long enough before the client left.
+        // When the member had come so far, if a calm time long enough to tell the client followed before that left.
         let known = |index| {
             let known = pass
                 .evidence
                 .reach
                 .moment(call.member, index, call.invoked.event)?;
             let since_us = known.at_us.saturating_sub(SLACK_US);
+            let due_us = self
+                .calm
+                .first_after(since_us, 2 * SLACK_US)
+                .unwrap_or(u64::MAX);
             let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
-            (is_long && self.calm.lasts(since_us, end.at_us)).then_some(known)
+            (due_us <= end.at_us || is_long && self.calm.lasts(since_us, end.at_us))
+                .then_some(known)
         };
         let in_words = |known: Moment| {
             let (member, since) = (call.member, describe::time(known));

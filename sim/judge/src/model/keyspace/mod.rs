@@ -94,6 +94,7 @@ impl Keyspace {
             {
                 Err(Refusal::Compacted)
             }
+            Op::Leader { name } if self.holder(name).is_none() => Err(Refusal::NobodyElected),
             Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
             _ => Ok(()),
         })

@@ -236,7 +236,9 @@ fn a_member_that_did_not_wait_for_the_login_is_named() {
     let issued = script.model().token(alice).unwrap().index;
     let call = script.invoke("alice", 3, Some(alice), get("/app/x"));
     script.end(call, Err(Refusal::InvalidToken));
-    let words = format!("n3 had applied index {seen}, the token's login stands at {issued}");
+    let words = format!(
+        "n3 had applied the log up to index {seen}, and the token was issued at index {issued}"
+    );
     breaks(&script.history(), "P7", &[call], &[&words]);
 }
 
