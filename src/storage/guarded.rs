@@ -34,7 +34,7 @@ impl Health {
             return Err(StorageError::corrupt("redb has given up on it before"));
         }
         catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-            self.0.given_up.store(true, Ordering::Release);
+            self.give_up();
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
             let what = format!("redb gave up on it: {}", text.unwrap_or("no reason given"));
@@ -42,7 +42,12 @@ impl Health {
         })
     }
 
-    /// Whether redb has panicked.
+    /// From here on nothing is read from the database or written to its file.
+    pub(super) fn give_up(&self) {
+        self.0.given_up.store(true, Ordering::Release);
+    }
+
+    /// Whether the database has been given up, as after a panic of redb.
     pub(super) fn has_given_up(&self) -> bool {
         self.0.given_up.load(Ordering::Acquire)
     }

@@ -39,7 +39,7 @@ pub(crate) use snapshot::{Place, Snapshot, part};
 pub(crate) use transaction::{Durability, Tables, Transaction};
 
 use crate::state::Image;
-use blobs::Blobs;
+use blobs::{Blobs, Closing};
 use guarded::Health;
 use journal::Journal;
 use opened::Opened;
@@ -55,6 +55,8 @@ use transaction::Shared;
 /// The open store; clones share it.
 #[derive(Clone)]
 pub(crate) struct Storage {
+    /// The first field, so that it is dropped first.
+    _closing: Arc<Closing>,
     /// Changes when the store is built anew.
     opened: Arc<Mutex<Arc<Opened>>>,
     /// For redb's cache.
@@ -107,6 +109,10 @@ impl Storage {
         blobs.recognise(newest.witness)?;
         let orphaned = created && !journal.is_blank();
         let storage = Storage {
+            _closing: Arc::new(Closing {
+                blobs: blobs.clone(),
+                health: health.clone(),
+            }),
             opened: Arc::new(Mutex::new(Arc::clone(&opened))),
             cache_bytes,
             shared: Shared {

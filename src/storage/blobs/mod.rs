@@ -6,12 +6,14 @@
 //! says so is synced, and nobody reads an older one; then other blobs take its place.
 
 mod change;
+mod closing;
 mod packing;
 mod reference;
 mod sources;
 mod space;
 
 pub(super) use change::BlobChange;
+pub(super) use closing::Closing;
 pub(super) use packing::Packing;
 pub(super) use reference::{BlobRef, join, split};
 
@@ -63,6 +65,8 @@ struct State {
     len: u64,
     /// Whether something was written since the last sync.
     is_dirty: bool,
+    /// Whether a sync has ever failed.
+    has_failed_sync: bool,
     /// Bytes written since the store was synced.
     written: u64,
     /// The last blob that was written since then, if any was.
@@ -97,6 +101,7 @@ impl Blobs {
             space: Space::taken(len),
             len,
             is_dirty: false,
+            has_failed_sync: false,
             written: 0,
             last: None,
             witness: None,
@@ -213,7 +218,8 @@ impl Blobs {
     /// Makes durable what has been written.
     fn sync(&self) -> io::Result<()> {
         if std::mem::take(&mut self.state().is_dirty) {
-            self.0.file.sync_data()?;
+            let synced = self.0.file.sync_data();
+            synced.inspect_err(|_| self.state().has_failed_sync = true)?;
         }
         Ok(())
     }
