@@ -8,11 +8,14 @@ use super::evidence::{Call, Evidence, describe};
 use super::findings::Findings;
 use super::pass::Pass;
 use crate::checker::evidence::describe::Mistake;
-use crate::history::{Op, Outcome, place_key};
+use crate::history::{Op, Outcome, Pair, place_key};
 use crate::model::Keyspace;
 use crate::noncommittal::NOT_LEADER;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+
+/// How much later than its client a member may learn that a call is given up, microseconds: above a calm network's latency.
+const IN_FLIGHT_US: u64 = 250_000;
 
 /// The calls for locks, by where they have to be looked at.
 #[derive(Default)]
@@ -47,7 +50,7 @@ impl Queues {
                 opening.push(call.number);
                 let closing = queues.closing.entry(window.high).or_default();
                 closing.push(call.number);
-            } else if wished(call.op).is_some() {
+            } else if wished(call.op).is_some() && !is_unknown_to_member(outcome) {
                 // A member that is disturbed may be slow to clear up, and one that dies never does.
                 let over_us = end.at_us.saturating_add(SLACK_US);
                 if calm.lasts(call.invoked.at_us, over_us) {
@@ -132,6 +135,24 @@ fn wished(op: &Op) -> Option<(&str, i64)> {
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => Some((name, *lease)),
         _ => None,
     }
+}
+
+/// Whether the member says that it does not know if it has written the key, as when it gets a snapshot in place of the entry.
+fn is_unknown_to_member(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
+}
+
+/// Whether the key of a call had the turn when its client stopped waiting. The answer may have been on its way then.
+fn may_be_granted(pass: &Pass<'_>, call: &Call<'_>, name: &str, own: &Pair) -> bool {
+    let Some((end, Outcome::Unknown { .. })) = call.returned else {
+        return false;
+    };
+    let entries = pass.evidence.log.entries();
+    let before =
+        entries.take_while(|entry| entry.seen.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
+    let revision = before.last().map_or(0, |entry| entry.applied.kv_revision);
+    let holder = pass.model.keys().holder_at(name, revision);
+    holder.is_some_and(|holder| holder.key == own.key)
 }
 
 /// Whether somebody who spoke as a leader was told that it is none.
@@ -223,5 +244,9 @@ fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let was_hindered = pass
         .turn(&in_queue, u64::MAX)
         .is_some_and(|turn| turn.index > since);
-    !asked_again && !had_it && !was_hindered && pass.model.decide(call.caller(), &unlock).is_ok()
+    !may_be_granted(pass, call, name, pair)
+        && !asked_again
+        && !had_it
+        && !was_hindered
+        && pass.model.decide(call.caller(), &unlock).is_ok()
 }

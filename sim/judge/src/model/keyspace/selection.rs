@@ -55,7 +55,12 @@ impl Keyspace {
 
     /// The key that has the turn in the queue of a lock or an election: the one that was created first.
     pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
-        let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), i64::MAX);
+        self.holder_at(name, i64::MAX)
+    }
+
+    /// The same at a revision.
+    pub(crate) fn holder_at(&self, name: &str, revision: i64) -> Option<&Pair> {
+        let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), revision);
         queue.into_iter().min_by_key(|pair| pair.create_revision)
     }
 }
