@@ -128,8 +128,8 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
                 }
                 match answer {
                     Some(answer) => calls.answer(open.pending, answer),
-                    // A read that was told nothing has done nothing.
-                    None if open.is_read => calls.withdraw(open.pending),
+                    // A read that was told nothing has done nothing, nor has a request that was never sent.
+                    None if open.is_read || is_unsent(outcome) => calls.withdraw(open.pending),
                     // It may have taken effect, or may yet.
                     None => {}
                 }
@@ -146,6 +146,10 @@ struct Open {
     member: u64,
     is_read: bool,
     is_put: bool,
+}
+
+fn is_unsent(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
 }
 
 /// What the answer says; `None` if it says nothing.
