@@ -4,14 +4,14 @@ use crate::comeback;
 use crate::failure::Failure;
 use crate::faults::{Commands, strike};
 use crate::interrupt::Interrupt;
-use crate::members::Members;
+use crate::members::{Members, PATIENCE};
 use crate::names::Names;
 use crate::site::Live;
 use crate::store::Found;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::site::Site;
-use gatehouse_judge::history::{FORMAT_VERSION, Header, History};
+use gatehouse_judge::history::{Event, FORMAT_VERSION, Header, History};
 use gatehouse_judge::history_file::FORMAT;
 use gatehouse_judge::judge;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -63,9 +63,7 @@ impl Ground {
     ) -> Result<Attempt, Failure> {
         let start = Instant::now();
         let (members, found) = (Arc::clone(&self.members), &self.found);
-        members.open(found).await?;
-        members.catch_up().await?;
-        let base = members.revision().await?;
+        let base = self.prepare(&names).await?;
         let live = Live::new(
             (Arc::clone(&plan), seed),
             Arc::clone(&members),
@@ -81,10 +79,8 @@ impl Ground {
             Ok(_) => Some(members.revisions(base, &names).await),
             Err(_) => None,
         };
-        match members.clean(found, &names).await {
-            Err(failure) if is_last => {
-                eprintln!("what the plan wrote is still there (--clean removes it): {failure}");
-            }
+        match self.clean(&names).await {
+            Err(failure) if is_last => eprintln!("{failure}"),
             cleaned => cleaned?,
         }
         let objection = ended?.map(|objection| objection.verdict);
@@ -98,20 +94,8 @@ impl Ground {
             }
             None => {}
         }
-        let header = Header {
-            format: FORMAT.to_owned(),
-            version: FORMAT_VERSION,
-            scenario: plan.name.clone(),
-            seed,
-            members: members.count(),
-            ..Header::default()
-        };
-        let history = History { header, events };
-        let (judged, history) = judged(history).await?;
-        let verdict = match judged.kind {
-            VerdictKind::Violation => judged,
-            _ => objection.unwrap_or(judged),
-        };
+        let history = self.history(&plan, seed, events, objection.as_ref());
+        let (verdict, history) = judged(history).await?;
         Ok(Attempt {
             verdict,
             calls: notes.calls,
@@ -119,6 +103,74 @@ impl Ground {
             history,
             is_last,
         })
+    }
+
+    /// Explains why a plan could not be carried out, if the reason is a member that has stopped serving.
+    pub(crate) async fn outage(&self, plan: &Plan, seed: u64) -> Option<Attempt> {
+        let member = self.members.all_serve(Duration::ZERO).await.err()?;
+        let verdict = self.down(member).verdict;
+        Some(Attempt {
+            history: self.history(plan, seed, Vec::new(), Some(&verdict)),
+            verdict,
+            calls: 0,
+            took: Duration::ZERO,
+            is_last: true,
+        })
+    }
+
+    /// Brings the cluster into the state in which plans begin, and gives its revision. If that fails, authentication is put
+    /// back to how it was found.
+    async fn prepare(&self, names: &Names) -> Result<i64, Failure> {
+        let prepared = async {
+            self.members.open(&self.found).await?;
+            self.members.catch_up().await?;
+            self.members.revision().await
+        };
+        let prepared = prepared.await;
+        if prepared.is_err() {
+            self.clean(names).await?;
+        }
+        prepared
+    }
+
+    /// Removes what a plan has left, or says what is left to the user.
+    async fn clean(&self, names: &Names) -> Result<(), Failure> {
+        let cleaned = self.members.clean(&self.found, names).await;
+        if cleaned.is_err() {
+            let found = if self.found.is_on { "on" } else { "off" };
+            eprintln!(
+                "could not clean up: --clean removes the plan's data; check that authentication is {found}, as it was before"
+            );
+        }
+        cleaned
+    }
+
+    fn history(
+        &self,
+        plan: &Plan,
+        seed: u64,
+        events: Vec<Event>,
+        objection: Option<&Verdict>,
+    ) -> History {
+        let header = Header {
+            format: FORMAT.to_owned(),
+            version: FORMAT_VERSION,
+            scenario: plan.name.clone(),
+            seed,
+            members: self.members.count(),
+            ..Header::default()
+        };
+        let mut history = History { header, events };
+        history.events.push(history.ending(objection));
+        history
+    }
+
+    fn down(&self, member: u64) -> Objection {
+        let sentence = format!("n{member} ({}) does not serve", self.members.url(member));
+        Objection {
+            is_down: true,
+            ..objection(VerdictKind::Stuck, "P17", sentence)
+        }
     }
 
     /// Lets the clients race; gives what the plan itself objects to.
@@ -168,13 +220,8 @@ impl Ground {
         while let Some(done) = faults.join_next().await {
             done.map_err(|error| Failure::Cluster(error.to_string()))??;
         }
-        if let Err(member) = self.members.all_serve().await {
-            let sentence = format!("n{member} ({}) does not serve", self.members.url(member));
-            let is_down = true;
-            return Ok(Some(Objection {
-                is_down,
-                ..objection(VerdictKind::Stuck, "P17", sentence)
-            }));
+        if let Err(member) = self.members.all_serve(PATIENCE).await {
+            return Ok(Some(self.down(member)));
         }
         let Ok(ended) = in_time else {
             let sentence = format!("the plan was not over after {} s", limit.as_secs());

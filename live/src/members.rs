@@ -19,7 +19,7 @@ const CONNECT: Duration = Duration::from_secs(1);
 const CALL: Duration = Duration::from_secs(5);
 
 /// How long the cluster may take to answer the administrator at all: an election, or a member that comes back.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// How often members are asked who leads.
 const LOOK: Duration = Duration::from_millis(200);
@@ -160,7 +160,7 @@ impl Members {
     }
 
     /// Waits until every member answers; gives one that does not.
-    pub(crate) async fn all_serve(&self) -> Result<(), u64> {
+    pub(crate) async fn all_serve(&self, patience: Duration) -> Result<(), u64> {
         let start = Instant::now();
         for member in 1..=self.count() {
             while let Err(status) = self.status(member).await {
@@ -168,7 +168,7 @@ impl Members {
                 if matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated) {
                     break;
                 }
-                if start.elapsed() > PATIENCE {
+                if start.elapsed() >= patience {
                     return Err(member);
                 }
                 sleep(PAUSE).await;

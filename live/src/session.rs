@@ -79,7 +79,13 @@ pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
         }
         results.begin(&plan.name, seed);
         let names = Names::of(&format!("{run}/{seed}"));
-        let attempt = ground.attempt(plan, seed, names).await?;
+        let attempt = match ground.attempt(Arc::clone(&plan), seed, names).await {
+            // A member that has never served is a wrong endpoint; one that has is a finding.
+            Err(failure @ Failure::Cluster(_)) if number > 0 => {
+                ground.outage(&plan, seed).await.ok_or(failure)?
+            }
+            attempt => attempt?,
+        };
         results.add(&attempt)?;
         if attempt.is_last || args.until_violation && attempt.verdict.kind == VerdictKind::Violation
         {

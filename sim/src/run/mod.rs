@@ -24,7 +24,7 @@ use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::Labels;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::Staleness;
-use gatehouse_judge::history::{Event, FORMAT_VERSION, Failure, Header, History, What};
+use gatehouse_judge::history::{FORMAT_VERSION, Header, History, What};
 use gatehouse_judge::history_file::FORMAT;
 use gatehouse_judge::marks;
 use gatehouse_judge::marks::Marks;
@@ -154,7 +154,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     let own = own_objection(plan, &ended, &record);
     let unmet = unmet(options, &record);
     let mut history = record.into_history(header);
-    history.events.push(over(&history, own.as_ref()));
+    history.events.push(history.ending(own.as_ref()));
     marks.extend(marks::of_history(&history));
     let Judgement {
         verdict: judged,
@@ -277,21 +277,6 @@ async fn safety(world: &Arc<World>) {
     }
     for fault in faults {
         fault.abort();
-    }
-}
-
-/// The last event of a run, which says what the run itself noticed.
-fn over(history: &History, objection: Option<&Verdict>) -> Event {
-    let failure = objection.map(|verdict| {
-        Box::new(Failure {
-            verdict: verdict.kind,
-            property: verdict.property.clone().unwrap_or_default(),
-            sentence: verdict.sentence.clone(),
-        })
-    });
-    Event {
-        at_us: history.events.last().map_or(0, |event| event.at_us),
-        what: What::Over { failure },
     }
 }
 

@@ -16,7 +16,7 @@ pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
 pub use v2::V2Ask;
 
 use crate::text::Text;
-use crate::verdict::VerdictKind;
+use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 /// Version of the file format; a reader refuses a newer one.
@@ -119,6 +119,21 @@ pub struct Event {
 }
 
 impl History {
+    /// The event that ends this history, with what the run itself objects to.
+    pub fn ending(&self, objection: Option<&Verdict>) -> Event {
+        let failure = objection.map(|verdict| {
+            Box::new(Failure {
+                verdict: verdict.kind,
+                property: verdict.property.clone().unwrap_or_default(),
+                sentence: verdict.sentence.clone(),
+            })
+        });
+        Event {
+            at_us: self.events.last().map_or(0, |event| event.at_us),
+            what: What::Over { failure },
+        }
+    }
+
     /// Whether the run came to its end; `None` if the history does not say.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
