@@ -3,8 +3,9 @@
 //! What a connection speaks, its first bytes tell: HTTP/2, and HTTP/1.1 where [`ServeOptions::http1`] has an answer to it.
 
 use super::first_bytes::{FirstBytes, Protocol};
+use super::runtime::Coalescing;
 use super::tls::common_name;
-use super::{Executor, Io, Keepalive, Listener, ServerTls, Timer};
+use super::{Io, Keepalive, Listener, ServerTls, Timer};
 use crate::platform::traffic::{Counted, Traffic};
 use crate::platform::{Setter, Watched, watched};
 use hyper::server::conn::{http1, http2};
@@ -236,9 +237,12 @@ async fn serve_connection(
     match protocol {
         Protocol::Http2 => {
             let service = TowerToHyperService::new(app);
-            let connection = pin!(http2_builder(&options).serve_connection(io, service));
+            let coalescing = Coalescing::default();
+            let builder = http2_builder(&options, coalescing.clone());
+            let connection = pin!(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
-            Ok(until_drained(connection, shut_down, drain).await?)
+            let served = until_drained(connection, shut_down, drain);
+            Ok(coalescing.drive(served).await?)
         }
         Protocol::Http1 => {
             let app = options.http1.ok_or(ConnectionError::Http1)?;
@@ -255,8 +259,8 @@ async fn serve_connection(
     }
 }
 
-fn http2_builder(options: &ServeOptions) -> http2::Builder<Executor> {
-    let mut builder = http2::Builder::new(Executor);
+fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder<Coalescing> {
+    let mut builder = http2::Builder::new(executor);
     builder
         .timer(Timer)
         .max_concurrent_streams(options.calls_max)

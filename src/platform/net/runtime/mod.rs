@@ -1,5 +1,9 @@
 //! What hyper needs of a runtime, on tokio, real or simulated: tasks and timers. hyper-util's own know the real one only.
 
+mod coalescing;
+
+pub(super) use coalescing::Coalescing;
+
 use crate::platform::Sleep;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
