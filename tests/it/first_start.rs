@@ -34,6 +34,8 @@ fn a_member_without_data_waits_for_a_majority_and_says_so() {
     assert_eq!(get("/livez").status, 200);
     let ready = get("/readyz");
     assert_eq!((ready.status, ready.body.contains(&said)), (503, true));
+    let range = ask(&address, "POST /v3/kv/range", &[], "{}");
+    assert_eq!((range.status, &range.json()["code"]), (503, &14.into()));
     let health = get("/health");
     assert_eq!(
         (health.status, &health.json()["reason"]),

@@ -1,6 +1,7 @@
 //! What clients hear from a member that waits for others before its first start: that it lives, and why it does not serve.
 
 use super::answer::{json, plain};
+use super::gateway;
 use crate::platform::Watched;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -32,6 +33,9 @@ async fn refusal(State(reason): State<Watched<String>>, request: Request) -> Res
     if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
         let refusal = Status::unavailable(reason.get());
         return refusal.into_http::<axum::body::Body>().into_response();
+    }
+    if request.uri().path().starts_with("/v3") {
+        return gateway::refusal::refusal(&Status::unavailable(reason.get()));
     }
     let text = format!("[-]first_start failed: {}\n", reason.get());
     plain(StatusCode::SERVICE_UNAVAILABLE, text)

@@ -9,7 +9,7 @@ mod descriptors;
 mod made;
 mod once;
 mod paths;
-mod refusal;
+pub(super) mod refusal;
 mod requests;
 mod socket;
 mod stream;

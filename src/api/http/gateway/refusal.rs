@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 /// The answer to a refused call.
-pub(super) fn refusal(status: &Status) -> Response {
+pub(in crate::api::http) fn refusal(status: &Status) -> Response {
     let body = json!({
         "error": status.message(),
         "message": status.message(),
