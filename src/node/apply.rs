@@ -245,6 +245,15 @@ impl Applier {
         Ok((number, false))
     }
 
+    /// Stores and syncs all that waits for a transaction.
+    ///
+    /// # Errors
+    /// Any: the member must stop.
+    pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
+        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
+        self.await_disk(number).await
+    }
+
     /// Builds the store anew, without the room that what is gone has left in it. Gives whether that succeeded; if not, the old one
     /// goes on.
     ///
@@ -252,8 +261,7 @@ impl Applier {
     /// Any: the member must stop.
     pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
         // Whatever waits for a transaction, or stands in the journal alone, is part of both stores then.
-        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
-        self.await_disk(number).await?;
+        self.sync_store().await?;
         let before = self.storage.size_bytes();
         let rebuilt = match blocking(|| self.build_anew()) {
             Ok(rebuilt) => rebuilt,

@@ -67,6 +67,11 @@ impl Storage {
         drop(old);
     }
 
+    /// Whether much of the file of large values is free.
+    pub(crate) fn has_large_gaps(&self) -> bool {
+        self.shared.blobs.has_large_gaps()
+    }
+
     /// Shortens the file of large values, as far as nobody reads from its end.
     ///
     /// # Errors

@@ -86,6 +86,35 @@ fn no_version_is_low_enough_for_a_downgrade() {
 }
 
 #[test]
+fn one_defragmentation_gives_back_the_room_of_large_values() {
+    // The values that stay fill the gap of the others exactly, leave some of it, or do not all fit.
+    for bytes in [100_000, 70_000, 130_000] {
+        let cluster = Cluster::start(1, &["--snapshot-count=4"]);
+        let member = &cluster.members[0];
+        block_on(async {
+            let client = Client::anonymous(&member.address());
+            for value in ["x".repeat(100_000), "y".repeat(bytes)] {
+                for key in 0..100 {
+                    client.set(&key.to_string(), &value).await.unwrap();
+                }
+            }
+            let (revision, physical) = (201, true);
+            let all = pb::CompactionRequest { revision, physical };
+            client.compact(all).await.unwrap();
+            client.defragment(pb::DefragmentRequest {}).await.unwrap();
+            assert_eq!(client.get("99").await.unwrap(), Some("y".repeat(bytes)));
+        });
+        let size = member
+            .data_dir
+            .join("member.blobs")
+            .metadata()
+            .unwrap()
+            .len();
+        assert!(size < bytes as u64 * 120, "{size} for 100 × {bytes} bytes");
+    }
+}
+
+#[test]
 fn a_member_that_is_killed_while_it_defragments_has_everything() {
     let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     let (root, _) = guard(&cluster.addresses());
@@ -107,11 +136,13 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
     let before = size();
     // Ever later, until one comes too late.
     let mut starts = 1;
-    for pause in (0..).map(|step| Duration::from_millis(step * 40)) {
+    for pause in (0..).map(|step| Duration::from_millis(step * step * 5)) {
         let mut defragment = root.watch("defrag");
         std::thread::sleep(pause);
         let done = defragment.has_told();
         cluster.members[0].kill();
+        // It would ask the restarted member, and leave little to do for the next round.
+        drop(defragment);
         cluster.members[0].start();
         starts += 1;
         cluster.members[0].serves(starts);

@@ -1,6 +1,7 @@
 //! The one task that owns raft and the state. Each wake takes everything that waits, so that proposals share a
 //! transaction and a sync; then raft's `Ready` is worked off, step by step, in [`EventLoop::work_off`].
 
+mod defragment;
 mod members;
 mod snapshots;
 
@@ -23,7 +24,7 @@ use super::{NodeStatus, View, Watches};
 use crate::metrics::MemberMetrics;
 use crate::observer::{Observed, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{Setter, blocking};
+use crate::platform::Setter;
 use crate::window::{self, Window};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -481,24 +482,6 @@ impl EventLoop {
         }
         // Once it has committed in its own term, the leader answers.
         self.later.ask_again |= done.term_began;
-        Ok(())
-    }
-
-    /// Builds the store anew if somebody wants that. Nothing else happens meanwhile.
-    async fn defragment(&mut self) -> Result<(), MemberError> {
-        let callers = std::mem::take(&mut self.later.defragment);
-        if callers.is_empty() {
-            return Ok(());
-        }
-        self.defragments.set(true);
-        let built = self.applier.defragment().await?;
-        self.defragments.set(false);
-        self.publish(Done::nothing_new()).await?;
-        blocking(|| self.applier.storage.shorten())?;
-        for caller in callers {
-            // Whoever asked may have gone.
-            let _ = caller.send(built);
-        }
         Ok(())
     }
 

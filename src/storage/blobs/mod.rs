@@ -181,6 +181,12 @@ impl Blobs {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
+    /// Whether an eighth of the file is free, and more than it grows by.
+    pub(super) fn has_large_gaps(&self) -> bool {
+        let state = self.state();
+        state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
+    }
+
     /// Size of the file.
     pub(super) fn size_bytes(&self) -> u64 {
         self.state().len

@@ -71,6 +71,11 @@ impl Space {
         }
     }
 
+    /// Bytes of the blocks without a blob.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.free as u64 * BLOCK
+    }
+
     /// Bytes that all blobs would take in a file without gaps. The next ones go to the first gap.
     pub(super) fn packed(&mut self) -> u64 {
         self.run = 0..0;
