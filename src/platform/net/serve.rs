@@ -183,13 +183,24 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_stream(
     stream: TcpStream,
     app: axum::Router,
-    mut options: ServeOptions,
+    options: ServeOptions,
     drain: Watched<bool>,
 ) -> Result<(), ConnectionError> {
     let stream = Io::new(Counted::new(stream, Arc::clone(&options.traffic)));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
+    // On the heap, or the task of every plain connection would have room for TLS too.
+    Box::pin(serve_secured(stream, tls, app, options, drain)).await
+}
+
+async fn serve_secured(
+    stream: Io<Counted<TcpStream>>,
+    tls: ServerTls,
+    app: axum::Router,
+    mut options: ServeOptions,
+    drain: Watched<bool>,
+) -> Result<(), ConnectionError> {
     let handshake = tokio::time::timeout(FIRST_BYTES_LIMIT, tls.accept(stream)).await;
     let stream = handshake.map_err(|_| ConnectionError::Silence)??;
     let Some(name) = common_name(stream.get_ref().1) else {
@@ -239,10 +250,11 @@ async fn serve_connection(
             let service = TowerToHyperService::new(app);
             let coalescing = Coalescing::default();
             let builder = http2_builder(&options, coalescing.clone());
-            let connection = pin!(builder.serve_connection(io, service));
+            // On the heap, or the task of every HTTP/1.1 connection would have room for it too.
+            let mut connection = Box::pin(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
-            let served = until_drained(connection, shut_down, drain);
-            Ok(coalescing.drive(served).await?)
+            let served = until_drained(connection.as_mut(), shut_down, drain);
+            Ok(Box::pin(coalescing.drive(served)).await?)
         }
         Protocol::Http1 => {
             let app = options.http1.ok_or(ConnectionError::Http1)?;
