@@ -472,6 +472,8 @@ impl EventLoop {
             .announce(done.happened, done.installed, Arc::clone(&view));
         self.view.set(view);
         self.observer.observe(Observed::Published { index });
+        // A caller's next write is held against the quota with this one counted.
+        self.publish_status();
         for (answer, outcome) in done.answers {
             // A caller whose time is over has gone.
             let _ = answer.send(Ok(outcome));
