@@ -255,13 +255,11 @@ impl Applier {
     }
 
     /// Builds the store anew, without the room that what is gone has left in it. Gives whether that succeeded; if not, the old one
-    /// goes on.
+    /// goes on. Nothing may have been written since [`Applier::sync_store`], so that both stores hold everything.
     ///
     /// # Errors
     /// Any: the member must stop.
     pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
-        // Whatever waits for a transaction, or stands in the journal alone, is part of both stores then.
-        self.sync_store().await?;
         let before = self.storage.size_bytes();
         let rebuilt = match blocking(|| self.build_anew()) {
             Ok(rebuilt) => rebuilt,

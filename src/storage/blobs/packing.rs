@@ -16,6 +16,7 @@ pub(in crate::storage) struct Packing {
 
 impl Packing {
     pub(in crate::storage) fn new(blobs: &Blobs) -> Packing {
+        blobs.state().reclaim();
         let limit = blobs.state().space.packed();
         Packing {
             reader: blobs.reader(),
