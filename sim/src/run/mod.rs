@@ -197,7 +197,7 @@ fn simulate(
         plant(bug);
         let passages = Passages::install(&plan, seed);
         // The receiver outlives the thread.
-        let _ = marked.send(passages);
+        let _ = marked.send(passages.clone());
         recorder.watch_mail();
         let mut config = madsim::Config::default();
         config.net.send_latency = travel(plan.network.latency_ms);
@@ -205,7 +205,7 @@ fn simulate(
         let simulate = || {
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
-            runtime.block_on(phases(plan, seed, recorder))
+            runtime.block_on(phases(plan, seed, recorder, passages))
         };
         // The runtime is made under the log, since it makes spans that later ones belong to.
         match log {
@@ -229,7 +229,7 @@ fn simulate(
     (ended, marks)
 }
 
-async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder) -> Ended {
+async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passages) -> Ended {
     let world = Arc::new(World {
         cluster: Cluster::boot(&plan, seed, &recorder),
         labels: Labels::new(&plan),
@@ -244,6 +244,7 @@ async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder) -> Ended {
         safety(&world).await;
     }
     world.cluster.heal();
+    passages.heal();
     world.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
         liveness::prove(&world).await

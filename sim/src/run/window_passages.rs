@@ -40,6 +40,16 @@ impl Passages {
         passages
     }
 
+    /// Holds no further passage, and goes on counting. A held window stalls a member as a fault does, so the time limits of
+    /// the final check would not apply beside it.
+    pub(crate) fn heal(&self) {
+        let counted = self.clone();
+        stretch(Some(Box::new(move |window, _| {
+            counted.count(window);
+            Duration::ZERO
+        })));
+    }
+
     fn count(&self, window: Window) {
         let at = Window::ALL
             .iter()

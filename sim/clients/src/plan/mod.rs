@@ -417,7 +417,8 @@ pub enum MemberName {
     LastFollower,
 }
 
-/// A window that the run holds open: a stretch of virtual time between two steps of the server.
+/// A window that the run holds open: a stretch of virtual time between two steps of the server. Like the faults, it
+/// ends when the clients are done.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
