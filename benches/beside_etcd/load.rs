@@ -2,6 +2,7 @@
 
 use crate::client::{Client, block_on};
 use crate::cpu;
+use crate::harness::{Cluster, Member};
 use crate::json::JsonClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
@@ -69,6 +70,15 @@ pub(crate) struct Server {
     pub(crate) processes: Vec<u32>,
 }
 
+impl Server {
+    pub(crate) fn of(cluster: &Cluster) -> Server {
+        Server {
+            addresses: cluster.members.iter().map(Member::address).collect(),
+            processes: cluster.members.iter().map(Member::process).collect(),
+        }
+    }
+}
+
 /// What came of one turn.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
@@ -123,7 +133,7 @@ async fn place_leader(addresses: &[String]) {
 }
 
 /// Switches auth on, with a user who may read and write the keys of this benchmark.
-pub(crate) fn guard(addresses: &[String]) {
+fn guard(addresses: &[String]) {
     block_on(async {
         place_leader(addresses).await;
         let admin = Client::anonymous(&addresses[0]);
@@ -159,8 +169,21 @@ pub(crate) fn guard(addresses: &[String]) {
     });
 }
 
+/// Measures the calls on both servers, and prints the figures. `other` names the second server.
+pub(crate) fn table(calls: &[Call], servers: &[Server; 2], other: &str) {
+    servers.iter().for_each(|server| guard(&server.addresses));
+    let (members, other) = (servers[0].addresses.len(), format!("the same of {other}"));
+    println!(
+        "{members} member(s), {:<12} {:>40} {other:>40}",
+        "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'"
+    );
+    for call in calls {
+        rows(*call, servers);
+    }
+}
+
 /// Prints a row for each number of clients.
-pub(crate) fn rows(call: Call, servers: &[Server; 2]) {
+fn rows(call: Call, servers: &[Server; 2]) {
     for clients in CLIENTS {
         let mut turns = [Vec::new(), Vec::new()];
         for turn in 0..=TURNS {

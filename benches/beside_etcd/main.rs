@@ -1,6 +1,6 @@
-//! Puts and gets of this server beside Debian's `etcd` (package `etcd-server`), each with its disk, auth and syncs as they
-//! come: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`, by default one member and three, and all
-//! calls.
+//! Puts and gets of this server beside the `etcd` in `PATH`, each with its disk, auth and syncs as they come:
+//! `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`, by default one member and three, and all calls.
+//! If the variable `GATEHOUSE_EARLIER` names an earlier build of this server, that build takes etcd's place.
 //!
 //! Both serve the same clients in turns, so that a machine whose speed moves moves for both; the figures are medians over
 //! the turns, and what counts are the ratios.
@@ -37,9 +37,12 @@ mod load;
 fn main() {
     use etcd::{Etcd, Version};
     use harness::Cluster;
-    use load::{Call, Server, guard, rows};
+    use load::{Call, Server, table};
 
-    if Version::installed().is_none() {
+    const FLAGS: &[&str] = &["--bcrypt-cost=4"];
+
+    let earlier = std::env::var_os("GATEHOUSE_EARLIER");
+    if earlier.is_none() && Version::installed().is_none() {
         return;
     }
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -49,26 +52,26 @@ fn main() {
         calls.retain(|call| words.contains(&call.to_string()));
     }
     for members in if sizes.is_empty() { vec![1, 3] } else { sizes } {
-        let ours = Cluster::start(members, &["--bcrypt-cost=4"]);
-        let theirs = Etcd::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
-        let ours = Server {
-            addresses: ours.members.iter().map(|m| m.address()).collect(),
-            processes: ours.members.iter().map(|m| m.process()).collect(),
-        };
-        let both = [
-            ours,
-            Server {
-                addresses: theirs.addresses(),
-                processes: theirs.processes(),
-            },
-        ];
-        both.iter().for_each(|server| guard(&server.addresses));
-        println!(
-            "{members} member(s), {:<12} {:>40} {:>40}",
-            "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'", "the same of etcd"
-        );
-        for call in &calls {
-            rows(*call, &both);
+        let ours = Cluster::start(members, FLAGS);
+        if let Some(program) = &earlier {
+            let mut theirs = Cluster::prepare(members, FLAGS);
+            for member in &mut theirs.members {
+                let mut command = std::process::Command::new(program);
+                command.args(member.command().get_args());
+                member.start_as(command);
+            }
+            for member in &mut theirs.members {
+                member.serves(1);
+            }
+            let both = [Server::of(&ours), Server::of(&theirs)];
+            table(&calls, &both, "the earlier build");
+        } else {
+            let etcd = Etcd::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
+            let theirs = Server {
+                addresses: etcd.addresses(),
+                processes: etcd.processes(),
+            };
+            table(&calls, &[Server::of(&ours), theirs], "etcd");
         }
     }
 }
