@@ -357,3 +357,25 @@ fn what_explains_a_verdict_speaks_of_its_calls() {
         found.explanation.join("\n")
     );
 }
+
+#[test]
+fn a_final_check_without_room_for_its_tokens_is_undecided() {
+    let plan = r#"
+version = 1
+name = "full"
+setup = [
+  { do = "user-add", user = "root", password = "root-1" },
+  { do = "grant-role", user = "root", role = "root" },
+  { do = "user-add", user = "alice", password = "alice-1" },
+  { do = "auth-enable" },
+]
+tokens = { per_user_max = 3, total_max = 4 }
+liveness = { user = "root", password = "root-1" }
+client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = "alice-1", repeat = 3 }] }]
+"#;
+    let run = simulated(plan, false);
+    assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("P17")));
+    assert!(run.verdict.sentence.contains("tokens.total_max = 4"));
+    let roomy = simulated(&plan.replace("total_max = 4", "total_max = 6"), false);
+    assert_eq!(verdict(&roomy), (VerdictKind::Ok, None));
+}

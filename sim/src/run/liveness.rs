@@ -6,7 +6,7 @@
 use crate::run::world::World;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{Call, Called, Caller, code_name};
-use gatehouse_clients::plan::{Issue, Liveness, SignedTokens};
+use gatehouse_clients::plan::{Issue, Liveness, Network, SignedTokens, Tokens};
 use gatehouse_clients::token::Token;
 use gatehouse_judge::history::{Op, Outcome, What};
 use gatehouse_judge::words;
@@ -32,10 +32,16 @@ const SAME_INDEX_BOUND: Duration = Duration::from_secs(60);
 /// How long a single call may take before it is made again.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The longest mean round trip that these limits allow for, milliseconds.
+const ROUND_TRIP_MS_MAX: u64 = 100;
+
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
+
+/// A login while the cluster has as many tokens as it may have.
+const TOO_MANY: &str = "etcdserver: too many requests";
 
 /// A signed token that was given just before the last late change of auth.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
@@ -43,8 +49,24 @@ const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 /// How long a token lives that is signed for the proof: longer than that, whatever the members' clocks have come to show.
 const ISSUED_TTL_S: u64 = 3_600;
 
-/// What was not achieved in time, in one sentence.
-pub(crate) type Failure = String;
+/// Why progress was not proven.
+#[derive(PartialEq)]
+pub(crate) enum Failure {
+    /// What was not achieved in time, in one sentence.
+    Late(String),
+    /// The plan's own limit of tokens keeps a proof from logging in.
+    NoRoom,
+}
+
+/// Gives a network that is too slow for the limits of the proof the default latency.
+pub(crate) fn quicken_network(world: &World) {
+    let planned = world.plan.network.latency_ms;
+    if planned.low.saturating_add(planned.high) > ROUND_TRIP_MS_MAX {
+        world
+            .cluster
+            .set_latency(Some(Network::default().latency_ms));
+    }
+}
 
 /// Proves that every member serves again, and reads their hashes.
 ///
@@ -63,19 +85,23 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
         })
         .collect();
     let mut token = None;
-    let mut failure = None;
+    let mut failures = Vec::new();
     for member in members {
         // Each proof ends by itself at the bound, so all are awaited: none is cut off in the middle of a call.
         match member.await {
             Ok(Ok(login)) => token = login.or(token),
-            Ok(Err(sentence)) => failure = failure.or(Some(sentence)),
-            Err(error) => {
-                failure = failure.or(Some(format!("a proof of liveness ended early: {error}")))
-            }
+            Ok(Err(failure)) => failures.push(failure),
+            Err(error) => failures.push(Failure::Late(format!(
+                "a proof of liveness ended early: {error}"
+            ))),
         }
     }
-    match failure {
-        Some(sentence) => Err(sentence),
+    // A member that is stuck comes before one that could not be tried.
+    match failures
+        .into_iter()
+        .min_by_key(|failure| *failure == Failure::NoRoom)
+    {
+        Some(failure) => Err(failure),
         None => {
             let world = Arc::clone(world);
             let clients = world.cluster.clients().clone();
@@ -83,6 +109,7 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
             probed
                 .await
                 .unwrap_or_else(|error| Err(format!("reading the hashes ended early: {error}")))
+                .map_err(Failure::Late)
         }
     }
 }
@@ -194,13 +221,17 @@ impl Prover {
                 }
             };
             if self.healed.elapsed() >= BOUND {
-                return Err(format!(
+                let is_limited = self.world.plan.tokens.total_max < Tokens::default().total_max;
+                if is_limited && matches!(op, Op::Login { .. }) && last.contains(TOO_MANY) {
+                    return Err(Failure::NoRoom);
+                }
+                return Err(Failure::Late(format!(
                     "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last}",
                     self.member,
                     words::op(op),
                     BOUND.as_secs(),
                     called.number
-                ));
+                )));
             }
             sleep(PAUSE).await;
         }
@@ -211,7 +242,7 @@ impl Prover {
 /// Reads every member's hashes at one applied index, not necessarily at one time: the cluster has work of its own (it
 /// reports and expires tokens), so an index may be over before the last member has been asked. All are asked at once, since
 /// asking is itself a use of a token, which the cluster reports.
-async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Failure> {
+async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), String> {
     let mut seen: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
     let start = Instant::now();
     // When all members were last known to answer.

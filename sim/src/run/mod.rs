@@ -195,7 +195,7 @@ fn simulate(
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
         plant(bug);
-        let passages = Passages::install(&plan, seed);
+        let passages = Passages::install(&plan, seed, recorder.clone());
         // The receiver outlives the thread.
         let _ = marked.send(passages.clone());
         recorder.watch_mail();
@@ -244,7 +244,8 @@ async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passag
         safety(&world).await;
     }
     world.cluster.heal();
-    passages.heal();
+    liveness::quicken_network(&world);
+    passages.heal().await;
     world.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
         liveness::prove(&world).await
@@ -310,11 +311,25 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
             return Some(objection(VerdictKind::Undecided, "setup", sentence.clone()));
         }
         Err(SetupFailure::Stuck(sentence)) => {
-            return Some(objection(VerdictKind::Stuck, PROGRESS, sentence.clone()));
+            let mut sentence = sentence.clone();
+            if !plan.windows.is_empty() {
+                sentence.push_str("; the plan's windows delay the set-up too");
+            }
+            return Some(objection(VerdictKind::Stuck, PROGRESS, sentence));
         }
     }
-    if let Err(sentence) = &ended.liveness {
-        return Some(objection(VerdictKind::Stuck, PROGRESS, sentence.clone()));
+    match &ended.liveness {
+        Ok(()) => {}
+        Err(liveness::Failure::Late(sentence)) => {
+            return Some(objection(VerdictKind::Stuck, PROGRESS, sentence.clone()));
+        }
+        Err(liveness::Failure::NoRoom) => {
+            let sentence = format!(
+                "the final check needs a token for each member, and tokens.total_max = {} leaves no room for them",
+                plan.tokens.total_max
+            );
+            return Some(objection(VerdictKind::Undecided, PROGRESS, sentence));
+        }
     }
     if record.overflowed {
         let sentence = format!("more than {EVENTS_MAX} events");

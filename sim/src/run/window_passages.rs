@@ -1,19 +1,32 @@
 //! Holds named windows of the server open, as the plan asks, and counts every passage: the coverage marks of a run.
 
+use crate::run::recorder::Recorder;
 use gatehouse::window::{Window, stretch};
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::marks::Marks;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// A passage that is held for longer is a fault in the history. Shorter ones fit into the two seconds that the judge allows a
+/// calm cluster (`sim/judge/src/checker/calm.rs`), so its time limits stay in force beside them.
+const SHORT_MS_MAX: u64 = 1_000;
 
 /// Counts passages; clones share the count.
 #[derive(Clone)]
-pub(crate) struct Passages(Arc<Mutex<[u64; Window::ALL.len()]>>);
+pub(crate) struct Passages(Arc<Mutex<Passed>>);
+
+#[derive(Default)]
+struct Passed {
+    counts: [u64; Window::ALL.len()],
+    /// When the last of the long passages is over.
+    held_until: Option<Instant>,
+}
 
 impl Passages {
     /// Installs the plan's windows for the simulation that runs on this thread.
-    pub(crate) fn install(plan: &Plan, seed: u64) -> Passages {
+    pub(crate) fn install(plan: &Plan, seed: u64, recorder: Recorder) -> Passages {
         let passages = Passages(Arc::default());
         let counted = passages.clone();
         let mut rng = Rng::new(seed, Purpose::Windows);
@@ -31,23 +44,33 @@ impl Passages {
                 rng.chance(held.chance),
                 rng.between(held.ms.low, held.ms.high),
             );
-            if hold {
-                Duration::from_millis(ms)
-            } else {
-                Duration::ZERO
+            let open = Duration::from_millis(if hold { ms } else { 0 });
+            if hold && ms > SHORT_MS_MAX {
+                recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
+                let mut passed = counted.passed();
+                passed.held_until = passed.held_until.max(Some(Instant::now() + open));
             }
+            open
         })));
         passages
     }
 
-    /// Holds no further passage, and goes on counting. A held window stalls a member as a fault does, so the time limits of
-    /// the final check would not apply beside it.
-    pub(crate) fn heal(&self) {
+    /// Holds no further passage, and waits for the long ones that are under way. A held window stalls a member as a fault does,
+    /// so the time limits of the final check would not apply beside it. Passages are still counted.
+    pub(crate) async fn heal(&self) {
         let counted = self.clone();
         stretch(Some(Box::new(move |window, _| {
             counted.count(window);
             Duration::ZERO
         })));
+        let held_until = self.passed().held_until;
+        if let Some(end) = held_until {
+            sleep_until(end).await;
+        }
+    }
+
+    fn passed(&self) -> MutexGuard<'_, Passed> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn count(&self, window: Window) {
@@ -55,12 +78,12 @@ impl Passages {
             .iter()
             .position(|known| *known == window)
             .expect("ALL holds every window");
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)[at] += 1;
+        self.passed().counts[at] += 1;
     }
 
     /// What was counted so far.
     pub(crate) fn marks(&self) -> Marks {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = self.passed().counts;
         Window::ALL
             .iter()
             .zip(counts.iter())

@@ -48,11 +48,12 @@ impl Calm {
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             calm.end_us = *at_us;
-            if !state.take(what) {
+            let held_us = held_us(what);
+            if held_us.is_none() && !state.take(what) {
                 continue;
             }
             let since = disturbed_since.take().unwrap_or(*at_us);
-            calm.add(since, *at_us);
+            calm.add(since, at_us.saturating_add(held_us.unwrap_or(0)));
             if !state.is_calm() {
                 disturbed_since = Some(*at_us);
             }
@@ -171,6 +172,16 @@ impl State {
     }
 }
 
+/// How long a member is held in a window, if the event says that (`sim/src/run/window_passages.rs`). No event tells of the end.
+fn held_us(what: &What) -> Option<u64> {
+    let What::Fault { what } = what else {
+        return None;
+    };
+    let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
+    let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
+    Some(ms.saturating_mul(1_000))
+}
+
 /// Whom a fault hits, without how hard.
 fn target(whom: &str) -> String {
     whom.split(", bursts").next().unwrap_or(whom).to_owned()
@@ -245,6 +256,12 @@ mod tests {
             &[fault(slow), fault("heal"), What::Healed],
             &[true, true, false],
         );
+    }
+
+    #[test]
+    fn a_held_window_disturbs_for_as_long_as_it_says() {
+        let held = fault("hold n2 in commit-to-publish for 1500 ms");
+        check(&[held, fault("heal"), fault("heal")], &[true, true, false]);
     }
 
     #[test]
