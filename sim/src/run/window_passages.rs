@@ -20,7 +20,7 @@ pub(crate) struct Passages(Arc<Mutex<Passed>>);
 #[derive(Default)]
 struct Passed {
     counts: [u64; Window::ALL.len()],
-    /// When the last of the long passages is over.
+    /// When the last of the long passages that stall a member is over.
     held_until: Option<Instant>,
 }
 
@@ -47,16 +47,19 @@ impl Passages {
             let open = Duration::from_millis(if hold { ms } else { 0 });
             if hold && ms > SHORT_MS_MAX {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
-                let mut passed = counted.passed();
-                passed.held_until = passed.held_until.max(Some(Instant::now() + open));
+                // The other windows hold a single request, which the final check does not need.
+                if matches!(window, Window::CommitToPublish | Window::SnapshotPartToNext) {
+                    let mut passed = counted.passed();
+                    passed.held_until = passed.held_until.max(Some(Instant::now() + open));
+                }
             }
             open
         })));
         passages
     }
 
-    /// Holds no further passage, and waits for the long ones that are under way. A held window stalls a member as a fault does,
-    /// so the time limits of the final check would not apply beside it. Passages are still counted.
+    /// Holds no further passage, and waits for the long ones that stall a member: the time limits of the final check would not
+    /// apply beside them. Passages are still counted.
     pub(crate) async fn heal(&self) {
         let counted = self.clone();
         stretch(Some(Box::new(move |window, _| {
