@@ -11,10 +11,9 @@ use crate::store::Found;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::site::Site;
-use gatehouse_judge::history::{Event, FORMAT_VERSION, Header, History};
-use gatehouse_judge::history_file::FORMAT;
-use gatehouse_judge::judge;
+use gatehouse_judge::record::{Event, Header, History};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict_of;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -152,14 +151,8 @@ impl Ground {
         events: Vec<Event>,
         objection: Option<&Verdict>,
     ) -> History {
-        let header = Header {
-            format: FORMAT.to_owned(),
-            version: FORMAT_VERSION,
-            scenario: plan.name.clone(),
-            seed,
-            members: self.members.count(),
-            ..Header::default()
-        };
+        let mut header = Header::new(&plan.name, self.members.count());
+        header.seed = seed;
         let mut history = History { header, events };
         history.events.push(history.ending(objection));
         history
@@ -248,7 +241,7 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Objection {
 async fn judged(history: History) -> Result<(Verdict, History), Failure> {
     let (tell, told) = tokio::sync::oneshot::channel();
     let judge = move || {
-        let verdict = judge(&history);
+        let verdict = verdict_of(&history);
         // The receiver waits.
         let _ = tell.send((verdict, history));
     };

@@ -1,7 +1,7 @@
 //! A member that has been killed begins with what its disk had kept, which may be older than the plan. Until it has caught up, its own
 //! state is nothing that the plan's calls explain.
 
-use gatehouse_judge::history::{Event, Outcome, What};
+use gatehouse_judge::record::{Event, Outcome, What};
 use std::collections::BTreeMap;
 
 /// What the fault that kills a member is called in a history, up to the member's number.
@@ -80,7 +80,7 @@ fn unknown(why: &str) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_judge::history::Op;
+    use gatehouse_judge::record::Op;
 
     #[test]
     fn a_member_is_believed_again_once_it_has_caught_up() {

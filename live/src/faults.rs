@@ -5,7 +5,7 @@ use crate::members::Members;
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::{Fault, FaultKind, FaultTime, MemberName, Members as Chosen, Span};
 use gatehouse_clients::site::Site;
-use gatehouse_judge::history::What;
+use gatehouse_judge::record::What;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Keys under a prefix, and users and roles with names of their own, so that a plan meets nobody else's.
 
-use gatehouse_judge::history::{Compare, Grant, Op, Pair, Reply};
+use gatehouse_judge::record::{Compare, Grant, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
 
 /// The administrator, and the role that makes one: there is one of each in a cluster.
@@ -200,7 +200,7 @@ mod tests {
     fn answers_come_back_in_the_words_of_the_plan() {
         let names = Names::of("live/x/1");
         let grant = Grant {
-            kind: gatehouse_judge::history::GrantKind::Read,
+            kind: gatehouse_judge::record::GrantKind::Read,
             key: "b".into(),
             range_end: "\0".into(),
         };

@@ -3,7 +3,7 @@
 use crate::args::Format;
 use crate::attempt::Attempt;
 use crate::failure::Failure;
-use gatehouse_judge::history_file::{HistoryError, write_history};
+use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::verdict::VerdictKind;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
@@ -87,7 +87,7 @@ impl Results {
             .directory
             .join(format!("{}-{}.jsonl", header.scenario, header.seed));
         if kept {
-            write_history(&file, &attempt.history)?;
+            save_history(&file, &attempt.history)?;
         }
         let mut out = io::stdout().lock();
         if self.format == Format::Json {

@@ -1,6 +1,6 @@
 //! Key-value revisions as a plan knows them: those of an empty store in which nobody else writes.
 
-use gatehouse_judge::history::{Event, Op, Operand, Outcome, Reply, What};
+use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
 
 /// What a store is at before anything is written.
 const FIRST: i64 = 1;

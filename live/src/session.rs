@@ -11,7 +11,7 @@ use crate::store::Found;
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::{for_real_members, live_plan};
 use gatehouse_clients::plan::{Plan, Step, scenarios};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use gatehouse_clients::chance::Rng;
 use gatehouse_clients::labels::Labels;
 use gatehouse_clients::plan::{Issue, MemberName, Members as Chosen, Plan};
 use gatehouse_clients::site::Site;
-use gatehouse_judge::history::{AuthStatus, Event, Op, Reply, Signed, What};
+use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -6,9 +6,9 @@
 )]
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::history::{History, Outcome, What};
-use gatehouse_judge::judge;
+use gatehouse_judge::record::{History, Outcome, What};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::run::{Options, Run, run};
@@ -49,7 +49,7 @@ fn stripped(mut history: History) -> History {
 fn right_runs_are_ok_by_what_clients_saw() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
-            let verdict = judge(&told_by_clients(name, seed, None));
+            let verdict = verdict_of(&told_by_clients(name, seed, None));
             assert_eq!(verdict.kind, VerdictKind::Ok, "{name} {seed}: {verdict:?}");
         }
     }
@@ -68,7 +68,7 @@ fn drawn_plans_for_real_members_are_settled_by_what_clients_saw() {
         let plan = live_plan(seed);
         plan.check().unwrap();
         let run = run(&Arc::new(plan), seed, &options);
-        let verdict = judge(&stripped(run.history));
+        let verdict = verdict_of(&stripped(run.history));
         assert_ne!(verdict.kind, VerdictKind::Violation, "{seed}: {verdict:?}");
         settled += u64::from(verdict.kind == VerdictKind::Ok);
     }
@@ -85,7 +85,7 @@ fn planted_bugs_show_in_what_clients_saw() {
     ] {
         for seed in 1..=2 {
             let run = simulated(name, seed, Some(bug), false);
-            let verdict = judge(&stripped(run.history));
+            let verdict = verdict_of(&stripped(run.history));
             assert_eq!(
                 verdict.kind,
                 VerdictKind::Violation,
@@ -125,10 +125,10 @@ fn how_many_are_minimal(seed: u64) -> u32 {
         ("login-vs-change-password", "authn-changepw-toctou/c"),
     ] {
         let history = told_by_clients(name, seed, Some(bug));
-        let verdict = judge(&history);
+        let verdict = verdict_of(&history);
         assert_eq!(verdict.kind, VerdictKind::Violation, "{name} {seed}");
         let named = &verdict.calls;
-        let alone = judge(&lost_but(&history, named));
+        let alone = verdict_of(&lost_but(&history, named));
         assert_eq!(
             alone.kind,
             VerdictKind::Violation,
@@ -141,7 +141,7 @@ fn how_many_are_minimal(seed: u64) -> u32 {
         minimal += 1;
         for call in named {
             let fewer: Vec<u64> = named.iter().copied().filter(|it| it != call).collect();
-            let rest = judge(&lost_but(&history, &fewer));
+            let rest = verdict_of(&lost_but(&history, &fewer));
             assert_eq!(
                 rest.kind,
                 VerdictKind::Ok,
@@ -158,7 +158,7 @@ fn a_right_run_with_lost_answers_is_no_violation() {
     let history = told_by_clients("role-deleted", 1, None);
     for call in [20, 25, 26, 48, 60] {
         for kept in [vec![call], vec![20, call], vec![25, 48, call]] {
-            let verdict = judge(&lost_but(&history, &kept));
+            let verdict = verdict_of(&lost_but(&history, &kept));
             assert_ne!(
                 verdict.kind,
                 VerdictKind::Violation,

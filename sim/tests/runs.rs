@@ -6,7 +6,7 @@
     reason = "a test stops at what it does not expect"
 )]
 
-use gatehouse_judge::history::{MessageEnd, Messages, What};
+use gatehouse_judge::record::{MessageEnd, Messages, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{Options, Run, run};
@@ -329,7 +329,7 @@ fn to_keep_messages_changes_no_run_and_costs_little_room() {
 fn a_history_says_how_its_run_ended() {
     let limited = BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1);
     let stuck = simulated(&limited, false);
-    let judged = gatehouse_judge::judge(&stuck.history);
+    let judged = gatehouse_judge::verdict_of(&stuck.history);
     assert_eq!(judged.kind, VerdictKind::Stuck);
     assert_eq!(judged.sentence, stuck.verdict.sentence);
     let ended = simulated(BASE, false).history;

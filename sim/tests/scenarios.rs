@@ -7,8 +7,8 @@
 )]
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::history::What;
-use gatehouse_judge::history_file::write_history;
+use gatehouse_judge::history_file::save_history;
+use gatehouse_judge::record::What;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Shown;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
@@ -186,7 +186,7 @@ fn secrets(scenario: &Scenario) -> Trial {
             let run = run(&scenario.plan, first_seed(&scenario)?, &options);
             let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
             let file = directory.path().join("history.jsonl");
-            write_history(&file, &run.history).map_err(|error| error.to_string())?;
+            save_history(&file, &run.history).map_err(|error| error.to_string())?;
             let history = std::fs::read_to_string(&file).map_err(|error| error.to_string())?;
             let log = lines.text();
             if log.is_empty() || history.is_empty() {

@@ -4,7 +4,7 @@ use crate::chance::Rng;
 use crate::labels::Labels;
 use crate::plan::{Issue, Members, Plan};
 use gatehouse::platform::Channel;
-use gatehouse_judge::history::{AuthStatus, Op, Reply, Signed, What};
+use gatehouse_judge::record::{AuthStatus, Op, Reply, Signed, What};
 use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;

@@ -5,11 +5,11 @@
 
 mod memory;
 
-use gatehouse_judge::history::History;
-use gatehouse_judge::history_file::{read_history, write_history};
-use gatehouse_judge::judge;
+use gatehouse_judge::history_file::{load_history, save_history};
+use gatehouse_judge::record::History;
 use gatehouse_judge::synthetic;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict_of;
 use memory::peak_kib;
 use std::error::Error;
 use std::process::ExitCode;
@@ -35,7 +35,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let asked = std::env::args().skip(1).find_map(|word| word.parse().ok());
     let calls: u64 = asked.unwrap_or(CALLS);
     let start = Instant::now();
-    let history = synthetic::history(calls, 1);
+    let history = synthetic::generate(calls, 1);
     let made = start.elapsed().as_secs_f64();
     let events = history.events.len();
     let before = peak_kib()?;
@@ -45,7 +45,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     );
 
     let (start, on_processor) = (Instant::now(), processor_seconds()?);
-    let verdict = judge(&history);
+    let verdict = verdict_of(&history);
     let (elapsed, seconds) = (
         start.elapsed().as_secs_f64(),
         processor_seconds()? - on_processor,
@@ -94,10 +94,10 @@ fn read_again(history: History) -> Result<f64, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.jsonl");
     let events = history.events.len();
-    write_history(&file, &history)?;
+    save_history(&file, &history)?;
     drop(history);
     let on_processor = processor_seconds()?;
-    let again = read_history(&file)?;
+    let again = load_history(&file)?;
     let seconds = processor_seconds()? - on_processor;
     println!(
         "read {} events, {} MB, in {seconds:.2} s of one processor; peak {} MiB",

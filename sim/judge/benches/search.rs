@@ -6,8 +6,8 @@
 
 mod memory;
 
-use gatehouse_judge::search::workload::{Size, make};
-use gatehouse_judge::search::{Budget, Settled, settle};
+use gatehouse_judge::search::workload::{Size, generate};
+use gatehouse_judge::search::{Budget, Settled, find_order};
 use memory::peak_kib;
 use std::error::Error;
 use std::process::ExitCode;
@@ -40,9 +40,9 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             };
             let (mut definite, mut worst, mut total) = (0, 0.0_f64, 0.0);
             for seed in 1..=SEEDS {
-                let history = make(seed, size);
+                let history = generate(seed, size);
                 let start = Instant::now();
-                let settled = settle(&history, BUDGET);
+                let settled = find_order(&history, BUDGET);
                 let seconds = start.elapsed().as_secs_f64();
                 definite += u64::from(!matches!(settled, Settled::Open { .. }));
                 worst = worst.max(seconds);

@@ -1,7 +1,7 @@
 //! What time members took it to be. Only signed tokens depend on it: they say when their time is over, and each member looks
 //! at its own clock.
 
-use crate::history::{Event, What};
+use crate::record::{Event, What};
 use std::collections::BTreeMap;
 
 const MILLION: i128 = 1_000_000;

@@ -1,7 +1,7 @@
 //! The two ways of judging put together: by the members' records where there are any, and by what clients saw alone.
 
 use crate::checker::{Case, Staleness};
-use crate::history::{Failure, History};
+use crate::record::{Failure, History};
 use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -17,13 +17,13 @@ pub struct Judgement {
 
 /// Judges a run. The verdict is `Ok`, `Violation` or `Undecided`, unless the history says at its end that the run failed in
 /// another way, such as `Stuck`; the same history always gets the same one. It is `Undecided` when the history contradicts itself or leaves out what the answer needs, and never `Ok` then.
-pub fn judge(history: &History) -> Verdict {
-    examine(history).verdict
+pub fn verdict_of(history: &History) -> Verdict {
+    assess(history).verdict
 }
 
 /// Judges a run, and measures it. A history without members' records is judged by the [search](crate::search) alone, which
 /// also comments on violations and doubts a sample of what passes.
-pub fn examine(history: &History) -> Judgement {
+pub fn assess(history: &History) -> Judgement {
     at_its_end(history, with_v2(history, examine_v3))
 }
 
@@ -81,7 +81,7 @@ fn examine_v3(history: &History) -> Judgement {
 
 /// Judges a run by the members' records where there are any, without what the [search](crate::search) has to say of it
 /// besides: that takes longer than all the rest.
-pub fn examine_briefly(history: &History) -> Judgement {
+pub fn assess_briefly(history: &History) -> Judgement {
     at_its_end(history, with_v2(history, examine_v3_briefly))
 }
 

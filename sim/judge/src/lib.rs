@@ -32,8 +32,8 @@
 //! else; it knows neither the server nor the simulator.
 //!
 //! ```
-//! use gatehouse_judge::history::{Event, FORMAT_VERSION, Header, History, Op, Outcome, What};
-//! use gatehouse_judge::judge;
+//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
+//! use gatehouse_judge::verdict_of;
 //!
 //! let op = Box::new(Op::Put { key: "k".into(), value: "1".into(), prev_kv: false, lease: 0 });
 //! let (code, message) = ("PermissionDenied".into(), "etcdserver: permission denied".into());
@@ -42,8 +42,8 @@
 //!     What::Return { call: 1, outcome: Outcome::Refused { code, message } },
 //! ];
 //! let events = events.into_iter().zip(1..).map(|(what, at_us)| Event { at_us, what }).collect();
-//! let header = Header { version: FORMAT_VERSION, members: 1, ..Header::default() };
-//! let verdict = judge(&History { header, events });
+//! let header = Header::new("example", 1);
+//! let verdict = verdict_of(&History { header, events });
 //! assert!(verdict.sentence.contains("put k"), "auth was off all the time: {}", verdict.sentence);
 //! assert_eq!(verdict.calls, [1]);
 //! ```
@@ -64,8 +64,8 @@ pub mod linearizability;
 pub mod objects;
 
 // What happened, and how it is told.
-pub mod history;
 pub mod history_file;
+pub mod record;
 mod sequence;
 pub mod words;
 
@@ -90,6 +90,11 @@ pub mod marks;
 pub mod search;
 pub mod synthetic;
 
+// Frozen types and functions of earlier releases.
+mod deprecated;
+
 pub use checker::Staleness;
-pub use judgement::{Judgement, examine, examine_briefly, judge};
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use deprecated::{examine, examine_briefly, history, judge};
+pub use judgement::{Judgement, assess, assess_briefly, verdict_of};
 pub use model::{Refusal, Span};

@@ -1,7 +1,7 @@
 //! Refusals that say nothing of any state.
 
-use crate::history::Op;
 use crate::model::Refusal;
+use crate::record::Op;
 
 /// Codes of answers that refuse nothing in particular: the cluster could not, now.
 const CANNOT_NOW: [&str; 5] = [

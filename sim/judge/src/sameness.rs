@@ -1,6 +1,6 @@
 //! Whether two answers say the same.
 
-use crate::history::{Op, Reply};
+use crate::record::{Op, Reply};
 
 /// Whether two answers to `op` say the same. The header's revision is part of every data call's answer; an auth call's
 /// history need not hold it.

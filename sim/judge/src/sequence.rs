@@ -2,8 +2,8 @@
 //! been, so it is refused where that shows first, and never judged: by the reader of files, which adds the place, and by
 //! the judge for a history that never was a file.
 
-use crate::history::{Applied, Event, Header, Messages, Op, Signed, What};
 use crate::numbered::Numbered;
+use crate::record::{Applied, Event, Header, Messages, Op, Signed, What};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};

@@ -1,10 +1,13 @@
 //! Words for operations, times and answers, as verdicts, expectations and logs use them.
 
-use crate::history::{
+use crate::record::{
     Change, Compare, Grant, GrantKind, LeaseNote, Op, Outcome, Pair, Reply, TokenNote, V2Ask,
     Watched,
 };
 use serde_json::json;
+
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::{kind, op};
 
 /// Pairs that a sentence shows of an answer; more would hide the point.
 const PAIRS_SHOWN: usize = 3;
@@ -16,7 +19,7 @@ pub fn seconds(at_us: u64) -> String {
 }
 
 /// The operation's tag in histories and plans.
-pub fn kind(op: &Op) -> &'static str {
+pub fn op_name(op: &Op) -> &'static str {
     match op {
         Op::Login { .. } => "login",
         Op::AuthEnable {} => "auth-enable",
@@ -69,7 +72,7 @@ pub fn kind(op: &Op) -> &'static str {
 }
 
 /// The operation with what it is about.
-pub fn op(op: &Op) -> String {
+pub fn describe_op(op: &Op) -> String {
     let options = match op {
         Op::PutWith { options, .. } => json!(options),
         Op::WatchWith { options, .. } => json!(options),
@@ -98,7 +101,7 @@ pub fn op(op: &Op) -> String {
 
 /// The operation without its options.
 fn subject(op: &Op) -> String {
-    let kind = kind(op).trim_end_matches("-with");
+    let kind = op_name(op).trim_end_matches("-with");
     match op {
         Op::Login { user, .. }
         | Op::UserAdd { user, .. }
@@ -205,7 +208,7 @@ fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> St
         .iter()
         .map(|compare| range(&compare.key, compare.range_end()));
     let compares = compares.map(|key| format!("compare {key}"));
-    let inner: Vec<String> = compares.chain(ops.map(op)).collect();
+    let inner: Vec<String> = compares.chain(ops.map(describe_op)).collect();
     format!("txn of {}", inner.join(", "))
 }
 

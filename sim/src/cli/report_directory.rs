@@ -1,7 +1,7 @@
 //! Keeps histories in the report directory: of every failing run, and of the first run of each scenario.
 
-use gatehouse_judge::history::{History, What};
-use gatehouse_judge::history_file::{HistoryError, read_history, write_history};
+use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
+use gatehouse_judge::record::{History, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
 use gatehouse_sim::run::Run;
@@ -53,10 +53,10 @@ impl ReportDirectory {
             .unwrap_or_default();
         let name = format!("{}-{}{bug}", run.scenario, run.seed);
         let path = self.free(&name);
-        if read_history(&path).is_ok_and(|stored| is_of_another_plan(&stored, &run.history)) {
+        if load_history(&path).is_ok_and(|stored| is_of_another_plan(&stored, &run.history)) {
             self.set_aside(&path, &name)?;
         }
-        write_history(&path, &run.history)?;
+        save_history(&path, &run.history)?;
         if !run.trace.is_empty() {
             let file = path.with_extension("trace");
             std::fs::write(&file, run.trace.join("\n"))

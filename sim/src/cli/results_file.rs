@@ -3,8 +3,8 @@
 
 use super::file_error::at;
 use super::output::{Outline, json_run};
-use gatehouse_judge::history::{Event, History, What};
 use gatehouse_judge::marks::{self, Marks};
+use gatehouse_judge::record::{Event, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::Run;
 use serde::Deserialize;
@@ -41,7 +41,7 @@ pub(crate) struct PastRun {
 
 impl PastRun {
     /// The run of a history that was kept in `file`, judged again.
-    pub(crate) fn of_history(history: &History, judged: Verdict, file: PathBuf) -> PastRun {
+    pub(crate) fn count(history: &History, judged: Verdict, file: PathBuf) -> PastRun {
         let header = &history.header;
         let is_call = |event: &&Event| matches!(event.what, What::Invoke { .. });
         PastRun {
@@ -57,7 +57,7 @@ impl PastRun {
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
-            marks: marks::of_history(history),
+            marks: marks::count(history),
             commit: header.commit.clone(),
         }
     }

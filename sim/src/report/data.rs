@@ -1,7 +1,7 @@
 //! What the page shows, taken from the events of a run.
 
-use gatehouse_judge::history::{Applied, History, Messages, Outcome, What};
 use gatehouse_judge::marks::{self, Marks};
+use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use serde::Serialize;
@@ -109,7 +109,7 @@ impl Data {
             members,
             entries: entries.into_values().collect(),
             faults,
-            marks: marks::of_history(history),
+            marks: marks::count(history),
             messages,
             end: history.events.last().map_or(0, |event| event.at_us),
         }
@@ -136,7 +136,7 @@ impl Call {
             token: *token,
             from: at,
             to: None,
-            op: words::op(op),
+            op: words::describe_op(op),
             end: "unknown",
             outcome: "never answered".to_owned(),
             index: None,
@@ -220,13 +220,7 @@ impl Reading {
                 let all = self.messages.get_or_insert_default();
                 all.extend(messages.iter().cloned());
             }
-            What::Truncated { .. }
-            | What::SnapshotSent { .. }
-            | What::Compared { .. }
-            | What::Probe { .. }
-            | What::Certified { .. }
-            | What::Signed(_)
-            | What::Clock { .. } => {}
+            _ => {}
         }
     }
 

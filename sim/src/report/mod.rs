@@ -8,7 +8,7 @@ mod story;
 mod tests;
 
 use data::Data;
-use gatehouse_judge::history::History;
+use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
 use story::Step;

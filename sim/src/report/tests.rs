@@ -4,8 +4,8 @@ use super::*;
 use crate::run::{Options, run};
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{Plan, scenarios};
-use gatehouse_judge::history_file::read_history_from;
-use gatehouse_judge::judge;
+use gatehouse_judge::history_file::load_history_from;
+use gatehouse_judge::verdict_of;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -50,9 +50,9 @@ fn a_page_is_one_file_with_everything_in_it() {
 #[test]
 fn a_history_without_messages_has_its_page() {
     let bytes = include_bytes!("../../judge/src/history_file/testdata/short.jsonl");
-    let read = read_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
+    let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
-    let page = page(&history, &judge(&history), &[]);
+    let page = page(&history, &verdict_of(&history), &[]);
     assert!(page.contains(r#""messages":null"#));
 }
 

@@ -2,8 +2,8 @@
 //! long a client that retries may go without an answer.
 
 use gatehouse_clients::plan::{Expect, Plan};
-use gatehouse_judge::history::{History, Op, Outcome, What};
 use gatehouse_judge::marks::Marks;
+use gatehouse_judge::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -155,7 +155,7 @@ fn answers(outcome: &Outcome) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_judge::history::{Event, Header};
+    use gatehouse_judge::record::{Event, Header};
 
     fn plan() -> Plan {
         let text =

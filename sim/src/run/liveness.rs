@@ -8,7 +8,7 @@ use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{Call, Called, Caller, code_name};
 use gatehouse_clients::plan::{Issue, Liveness, Network, SignedTokens, Tokens};
 use gatehouse_clients::token::Token;
-use gatehouse_judge::history::{Op, Outcome, What};
+use gatehouse_judge::record::{Op, Outcome, What};
 use gatehouse_judge::words;
 use gatehouse_madsim::KEEPALIVE;
 use std::collections::BTreeMap;
@@ -228,7 +228,7 @@ impl Prover {
                 return Err(Failure::Late(format!(
                     "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last}",
                     self.member,
-                    words::op(op),
+                    words::describe_op(op),
                     BOUND.as_secs(),
                     called.number
                 )));

@@ -24,12 +24,11 @@ use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::Labels;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::Staleness;
-use gatehouse_judge::history::{FORMAT_VERSION, Header, History, What};
-use gatehouse_judge::history_file::FORMAT;
 use gatehouse_judge::marks;
 use gatehouse_judge::marks::Marks;
+use gatehouse_judge::record::{Header, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::{Judgement, examine, examine_briefly};
+use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
 use log_lines::{NOTHING_CAN_HAPPEN, TIME_IS_OVER};
 use recorder::{EVENTS_MAX, Record, Recorder, StopReason};
@@ -138,24 +137,19 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     let (ended, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
-    let header = Header {
-        format: FORMAT.to_owned(),
-        version: FORMAT_VERSION,
-        scenario: plan.name.clone(),
-        seed,
-        bug: bug.map(|bug| bug.slug().to_owned()),
-        commit: COMMIT.map(ToOwned::to_owned),
-        members: plan.cluster.machines(),
-        tokens: plan.token_rules(),
-        signed: plan.signed_rules(),
-        retention: plan.cluster.retention,
-    };
+    let mut header = Header::new(&plan.name, plan.cluster.machines());
+    header.seed = seed;
+    header.bug = bug.map(|bug| bug.slug().to_owned());
+    header.commit = COMMIT.map(ToOwned::to_owned);
+    header.tokens = plan.token_rules();
+    header.signed = plan.signed_rules();
+    header.retention = plan.cluster.retention;
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
     let own = own_objection(plan, &ended, &record);
     let unmet = unmet(options, &record);
     let mut history = record.into_history(header);
     history.events.push(history.ending(own.as_ref()));
-    marks.extend(marks::of_history(&history));
+    marks.extend(marks::count(&history));
     let Judgement {
         verdict: judged,
         staleness,
@@ -410,7 +404,7 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
 
 /// The judge's verdict and figures, on a thread with room for its search. A judge that panics has not decided.
 fn judged(history: &History, brief: bool) -> Judgement {
-    let judge = if brief { examine_briefly } else { examine };
+    let judge = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {
         verdict: objection(VerdictKind::Undecided, "judge", sentence),
         staleness: Staleness::default(),

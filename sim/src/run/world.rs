@@ -9,7 +9,7 @@ use gatehouse_clients::chance::Rng;
 use gatehouse_clients::labels::Labels;
 use gatehouse_clients::plan::{Issue, MemberName, Members, Plan};
 use gatehouse_clients::site::Site;
-use gatehouse_judge::history::{AuthStatus, Op, Signed, What};
+use gatehouse_judge::record::{AuthStatus, Op, Signed, What};
 use std::sync::Arc;
 
 /// One run.

@@ -1,7 +1,7 @@
 //! What can be said more plainly in a plan, one thing at a time: fewer members, shorter times, what is as always.
 
 use gatehouse_clients::plan::{Client, Cluster, Fault, Network, Plan, Span, Step, Tokens};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Makes plainer plans of one, each in one way.
 type Kind = fn(&Plan) -> Vec<Plan>;

@@ -2,7 +2,7 @@
 //! shown by fewer calls, and is another bug as often as not.
 
 use crate::run::Run;
-use gatehouse_judge::history::{Outcome, What};
+use gatehouse_judge::record::{Outcome, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
 
@@ -38,7 +38,7 @@ fn blamed(run: &Run, number: u64) -> Option<Blamed> {
     let (mut kind, mut refusal) = (None, None);
     for event in &run.history.events {
         match &event.what {
-            What::Invoke { call, op, .. } if *call == number => kind = Some(words::kind(op)),
+            What::Invoke { call, op, .. } if *call == number => kind = Some(words::op_name(op)),
             What::Return {
                 call,
                 outcome: Outcome::Refused { message, .. },

@@ -16,13 +16,13 @@ const JUDGE: &Layers = &[
     ("verdict", &[]),
     ("linearizability", &["random", "text", "verdict"]),
     ("objects", &["linearizability", "text"]),
-    ("history", &["text", "verdict"]),
-    ("sequence", &["history", "numbered", "text"]),
+    ("record", &["text", "verdict"]),
+    ("sequence", &["record", "numbered", "text"]),
     (
         "history_file",
-        &["history", "input_file", "sequence", "text"],
+        &["record", "input_file", "sequence", "text"],
     ),
-    ("words", &["history"]),
+    ("words", &["record"]),
     (
         "jepsen",
         &[
@@ -33,19 +33,19 @@ const JUDGE: &Layers = &[
             "verdict",
         ],
     ),
-    ("clocks", &["history"]),
-    ("model", &["history", "text"]),
-    ("noncommittal", &["history", "model"]),
-    ("sameness", &["history"]),
+    ("clocks", &["record"]),
+    ("model", &["record", "text"]),
+    ("noncommittal", &["record", "model"]),
+    ("sameness", &["record"]),
     (
         "v2",
-        &["history", "linearizability", "text", "verdict", "words"],
+        &["record", "linearizability", "text", "verdict", "words"],
     ),
     (
         "checker",
         &[
             "clocks",
-            "history",
+            "record",
             "model",
             "noncommittal",
             "numbered",
@@ -59,7 +59,7 @@ const JUDGE: &Layers = &[
     (
         "search",
         &[
-            "history",
+            "record",
             "history_file",
             "linearizability",
             "model",
@@ -73,9 +73,9 @@ const JUDGE: &Layers = &[
     ),
     (
         "judgement",
-        &["checker", "history", "search", "v2", "verdict"],
+        &["checker", "record", "search", "v2", "verdict"],
     ),
-    ("marks", &["clocks", "history", "model", "text"]),
+    ("marks", &["clocks", "record", "model", "text"]),
 ];
 
 /// The server's rooms: what stands to the left in ARCHITECTURE.md's picture may know what stands to the right.
@@ -188,7 +188,10 @@ fn assert_layers(folder: &str, layers: &Layers) {
                     let name = name
                         .split(|c: char| !c.is_alphanumeric() && c != '_')
                         .next();
-                    if name.is_some_and(|name| name != *module && !may.contains(&name)) {
+                    // Any module may re-export a deprecated item under its old path.
+                    let is_allowed =
+                        |name| [*module, "deprecated"].contains(&name) || may.contains(&name);
+                    if name.is_some_and(|name| !is_allowed(name)) {
                         found.push(format!("{}:{}: {}", source.path, number + 1, line.trim()));
                     }
                 }

@@ -4,7 +4,7 @@ use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
-use gatehouse_judge::history::{Change, GetOptions, Grant, GrantKind, Op, Pair, Reply};
+use gatehouse_judge::record::{Change, GetOptions, Grant, GrantKind, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
 

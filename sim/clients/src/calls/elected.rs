@@ -1,6 +1,6 @@
 //! What a client knows of the elections that it has won.
 
-use gatehouse_judge::history::{Op, Reply};
+use gatehouse_judge::record::{Op, Reply};
 use gatehouse_judge::text::Text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use super::request::unfit;
 use super::{Wire, answer};
 use gatehouse::pb::v3electionpb as pb;
-use gatehouse_judge::history::{Op, Pair, Reply, place_key};
+use gatehouse_judge::record::{Op, Pair, Reply, place_key};
 use gatehouse_judge::text::Text;
 use tonic::Status;
 

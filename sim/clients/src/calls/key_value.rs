@@ -3,7 +3,7 @@
 use super::request::{bytes, unfit};
 use super::{Wire, answer};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::history::{self, GetOptions, Op, Operand, Relation, Reply, SortBy};
+use gatehouse_judge::record::{self, GetOptions, Op, Operand, Relation, Reply, SortBy};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::range_request::{SortOrder, SortTarget};
 use pb::request_op::Request as TxnOp;
@@ -149,7 +149,7 @@ fn branch(ops: &[Op]) -> Result<Vec<pb::RequestOp>, Status> {
         .collect()
 }
 
-fn comparison(compare: &history::Compare) -> pb::Compare {
+fn comparison(compare: &record::Compare) -> pb::Compare {
     let (relation, operand) = compare.terms();
     let result = match relation {
         Relation::Equals => CompareResult::Equal,

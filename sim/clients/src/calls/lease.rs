@@ -4,7 +4,7 @@ use super::request::unfit;
 use super::{Wire, answer};
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::history::{Op, Reply};
+use gatehouse_judge::record::{Op, Reply};
 use tonic::{Response, Status};
 
 impl Wire<'_> {

@@ -3,7 +3,7 @@
 use super::request::unfit;
 use super::{Wire, answer};
 use gatehouse::pb::v3lockpb as pb;
-use gatehouse_judge::history::{Op, Reply, place_key};
+use gatehouse_judge::record::{Op, Reply, place_key};
 use tonic::Status;
 
 impl Wire<'_> {

@@ -4,7 +4,7 @@ use super::request::unfit;
 use super::{Wire, answer};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::etcdserverpb::alarm_request::AlarmAction;
-use gatehouse_judge::history::{Op, Reply};
+use gatehouse_judge::record::{Op, Reply};
 use tonic::Status;
 
 impl Wire<'_> {

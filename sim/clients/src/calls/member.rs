@@ -3,7 +3,7 @@
 use super::request::unfit;
 use super::{Wire, answer};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::history::{Op, Reply};
+use gatehouse_judge::record::{Op, Reply};
 use tonic::Status;
 
 impl Wire<'_> {

@@ -31,7 +31,7 @@ use gatehouse::pb::etcdserverpb::{HashKvRequest, HashKvResponse};
 use gatehouse::pb::v3electionpb::election_client::ElectionClient;
 use gatehouse::pb::v3lockpb::lock_client::LockClient;
 use gatehouse::platform::{Channel, is_unsent};
-use gatehouse_judge::history::{Op, Outcome, Reply, What};
+use gatehouse_judge::record::{Op, Outcome, Reply, What};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

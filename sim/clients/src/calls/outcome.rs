@@ -3,7 +3,7 @@
 
 use gatehouse::platform::is_unsent;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::history::Outcome;
+use gatehouse_judge::record::Outcome;
 use tonic::{Code, Status};
 
 /// How etcd's own messages begin. gRPC's own errors (an answer too large to decode, say) lack it, and come after the

@@ -4,7 +4,7 @@ use super::{Wire, answer};
 use bytes::Bytes;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::history::{self, Grant, GrantKind, Op, Reply};
+use gatehouse_judge::record::{self, Grant, GrantKind, Op, Reply};
 use gatehouse_judge::words;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
@@ -62,6 +62,7 @@ impl Wire<'_> {
                 self.watch(op).await.map(|reply| (reply, None))
             }
             Op::V2 { .. } => self.v2(op).await.map(|reply| (reply, None)),
+            other => Err(unfit(other)),
         }
     }
 
@@ -224,7 +225,7 @@ impl Wire<'_> {
             Op::AuthStatus {} => {
                 let message = pb::AuthStatusRequest {};
                 let answer = self.finish(auth.auth_status(self.request(message))).await?;
-                let status = history::AuthStatus {
+                let status = record::AuthStatus {
                     enabled: answer.enabled,
                     revision: answer.auth_revision,
                 };
@@ -242,7 +243,7 @@ impl Wire<'_> {
 pub(super) fn unfit(op: &Op) -> Status {
     Status::unimplemented(format!(
         "no client can send \"{}\" like this",
-        words::op(op)
+        words::describe_op(op)
     ))
 }
 

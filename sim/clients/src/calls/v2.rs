@@ -4,7 +4,7 @@ use super::request::unfit;
 use super::{SLACK, Wire};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use gatehouse_judge::history::{Op, Pair, Reply, V2Ask};
+use gatehouse_judge::record::{Op, Pair, Reply, V2Ask};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};

@@ -5,7 +5,7 @@ use super::{Wire, answer, code_name};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::history::{Op, Reply, WatchOptions};
+use gatehouse_judge::record::{Op, Reply, WatchOptions};
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::chance::{Purpose, Rng};
 use crate::plan::{DEFAULT_SESSION, Members, Step, TIMEOUT_MS};
 use crate::site::Site;
 use crate::token::Token;
-use gatehouse_judge::history::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
 use retry::{Advice, advise};
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ impl Client {
                 self.caller.name(),
                 called.number,
                 expected.name(),
-                words::op(&step.op),
+                words::describe_op(&step.op),
                 words::outcome(&called.outcome)
             );
             site.unmet(called.number, sentence);
@@ -275,7 +275,7 @@ pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
                     let refusal = format!(
                         "call {}: set-up step \"{}\" was refused: {message}",
                         called.number,
-                        words::op(&step.op)
+                        words::describe_op(&step.op)
                     );
                     return Err(SetupFailure::Refused(refusal));
                 }
@@ -285,7 +285,7 @@ pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
             if start.elapsed() > SETUP_LIMIT {
                 return Err(SetupFailure::Stuck(format!(
                     "set-up step \"{}\" was never done",
-                    words::op(&step.op)
+                    words::describe_op(&step.op)
                 )));
             }
             sleep(RETRY_PAUSE).await;

@@ -2,7 +2,7 @@
 //! something; reads and logins on another member when one is unavailable; anything, after a new login, when the
 //! server says that the token or its revision is out of date.
 
-use gatehouse_judge::history::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome};
 
 /// What to do after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,35 +57,7 @@ fn repeatable(op: &Op) -> bool {
         | Op::Watch { .. }
         | Op::WatchWith { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),
-        Op::AuthEnable {}
-        | Op::AuthDisable {}
-        | Op::UserAdd { .. }
-        | Op::UserDelete { .. }
-        | Op::ChangePassword { .. }
-        | Op::GrantRole { .. }
-        | Op::RevokeRole { .. }
-        | Op::RoleAdd { .. }
-        | Op::RoleDelete { .. }
-        | Op::GrantPermission { .. }
-        | Op::RevokePermission { .. }
-        | Op::Put { .. }
-        | Op::PutWith { .. }
-        | Op::Delete { .. }
-        | Op::Txn { .. }
-        | Op::LeaseGrant { .. }
-        | Op::LeaseRevoke { .. }
-        | Op::Lock { .. }
-        | Op::Unlock { .. }
-        | Op::Campaign { .. }
-        | Op::Proclaim { .. }
-        | Op::Resign { .. }
-        | Op::MemberAdd { .. }
-        | Op::MemberRemove { .. }
-        | Op::MemberPromote { .. }
-        | Op::Compact { .. }
-        | Op::AlarmRaise { .. }
-        | Op::AlarmDisarm { .. }
-        | Op::MoveLeader { .. } => false,
+        _ => false,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::cast::{PASSWORDS, RANGES, ROLES, USERS, grant, password};
 use super::menu::Menu;
 use crate::chance::Rng;
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// What an admin may do at once; some things are several calls in a row.
 #[derive(Clone, Copy, Debug)]

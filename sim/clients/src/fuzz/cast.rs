@@ -2,7 +2,7 @@
 
 use crate::chance::Rng;
 use crate::plan::Step;
-use gatehouse_judge::history::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 /// Keys that are written. Neighbours in the order of keys, so that the ends of ranges fall between, on and beside them.
 pub(super) const KEYS: [&str; 7] = ["a", "a0", "a1", "b", "b0", "c", "d"];

@@ -6,7 +6,7 @@ use super::cast::{Cast, ORDINARY};
 use super::data_calls::DataCalls;
 use crate::chance::Rng;
 use crate::plan::{Client, Cluster, Expect, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Longest pause of a busy client, and of one that comes by now and then, milliseconds.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];

@@ -3,7 +3,7 @@
 use super::cast::{KEYS, RANGES};
 use super::menu::Menu;
 use crate::chance::Rng;
-use gatehouse_judge::history::{Compare, Op, Operand};
+use gatehouse_judge::record::{Compare, Op, Operand};
 
 /// Kinds of calls that touch keys.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use super::menu::Menu;
 use crate::chance::Rng;
 use crate::plan::{Client, Step, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds that have leases.
 const SEEDS: f64 = 0.3;

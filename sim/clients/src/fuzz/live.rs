@@ -2,7 +2,7 @@
 
 use super::{Profile, broad_plan};
 use crate::plan::{Cluster, Expect, Plan, Span, Step, Tokens};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// How much shorter pauses are than in a simulation, where a message takes ten times as long as on a real network nearby.
 const HASTE: u64 = 10;

@@ -4,7 +4,7 @@ use super::profile::Profile;
 use crate::chance::Rng;
 use crate::plan::{Client, Cluster, Network, Span, Tokens, Window};
 use gatehouse::window;
-use gatehouse_judge::history::Retention;
+use gatehouse_judge::record::Retention;
 
 /// Fastest and slowest clock, millionths.
 const DRIFT_PPM_MAX: u64 = 50_000;

@@ -3,7 +3,7 @@
 
 use crate::chance::Rng;
 use crate::plan::{Client, Cluster, Fault, FaultKind, Issue, Members, SignedTokens, Step};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Methods, the quick ones more often.
 const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"];

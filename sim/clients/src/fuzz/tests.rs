@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::plan::{Client, FaultKind};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;

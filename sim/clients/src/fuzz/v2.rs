@@ -3,7 +3,7 @@
 
 use crate::chance::Rng;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::{Op, V2Ask};
+use gatehouse_judge::record::{Op, V2Ask};
 use gatehouse_judge::text::Text;
 
 const KEYS: [&str; 3] = ["/a", "/ab", "/b"];

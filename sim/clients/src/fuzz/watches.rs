@@ -4,7 +4,7 @@ use super::admin_calls::any_password;
 use super::cast::{ORDINARY, RANGES};
 use crate::chance::Rng;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds that have watches.
 const SEEDS: f64 = 0.3;

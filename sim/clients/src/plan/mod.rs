@@ -24,7 +24,7 @@ pub use step::{DEFAULT_SESSION, Expected, Step, TIMEOUT_MS, When};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
-use gatehouse_judge::history::{Retention, SignedRules, TokenRules};
+use gatehouse_judge::record::{Retention, SignedRules, TokenRules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

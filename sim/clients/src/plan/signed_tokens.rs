@@ -1,6 +1,6 @@
 //! Clusters whose logins give signed tokens (JWT), and tokens that somebody outside of the cluster signs.
 
-use gatehouse_judge::history::SignedRules;
+use gatehouse_judge::record::SignedRules;
 use serde::{Deserialize, Serialize};
 
 /// Every method that a member can be started with.

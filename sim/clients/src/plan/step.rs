@@ -4,7 +4,7 @@ use super::split::split;
 use super::{Issue, Members, Span};
 use gatehouse::platform::UNSENT;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::history::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// How long a call may take from its client's view when the step does not say, milliseconds.

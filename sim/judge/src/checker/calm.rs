@@ -1,7 +1,7 @@
 //! When nothing disturbed the cluster: no fault is in force, some member leads, none has just restarted or changed its
 //! role. Only then do the rules promise anything about how soon something happens.
 
-use crate::history::{Event, History, What};
+use crate::record::{Event, History, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a calm cluster may take to bring something into the log, to notice that it is time for it, or to tell a client:
@@ -204,7 +204,7 @@ mod tests {
             what: what.clone(),
         });
         let history = History {
-            header: crate::history::Header::default(),
+            header: crate::record::Header::default(),
             events: events.collect(),
         };
         let calm = Calm::of(&history);
@@ -291,7 +291,7 @@ mod tests {
         let events = [(5, leads), (9, What::Healed), (20, fault("kill n1"))];
         let events = events.map(|(at_us, what)| Event { at_us, what });
         let calm = Calm::of(&History {
-            header: crate::history::Header::default(),
+            header: crate::record::Header::default(),
             events: events.to_vec(),
         });
         assert!(calm.lasts(10, 19));

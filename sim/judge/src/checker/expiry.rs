@@ -5,7 +5,7 @@
 use super::evidence::{Call, Evidence, Moment, describe};
 use super::findings::{Accusation, Findings};
 use super::pass::{Pass, Use};
-use crate::history::{Op, Signed};
+use crate::record::{Op, Signed};
 
 /// A clock is read in other moments than those that the history tells of, and is told in whole microseconds.
 const ROUNDING_US: i64 = 1_000;

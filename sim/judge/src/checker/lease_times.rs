@@ -7,7 +7,7 @@ use super::evidence::{Call, Entry, Evidence, Moment, describe};
 use super::findings::{Accusation, Findings};
 use super::lifetimes::{ROUNDING_US, counted};
 use super::pass::Pass;
-use crate::history::{Op, Outcome, TokenRules};
+use crate::record::{Op, Outcome, TokenRules};
 use std::collections::BTreeMap;
 
 /// What is left of a lease that is longer than this may have been noted in the log, in whole seconds.

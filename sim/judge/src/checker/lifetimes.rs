@@ -6,8 +6,8 @@ use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Entry, Evidence, Moment, describe};
 use super::findings::{Accusation, Findings};
 use super::pass::{Pass, Use};
-use crate::history::{TokenNote, TokenRules};
 use crate::model::Token;
+use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
 
 /// Clocks count in milliseconds: a deadline may be rounded down by one.

@@ -6,7 +6,7 @@ use super::blame::answers::fits;
 use super::evidence::{Call, Evidence, describe};
 use super::findings::{Accusation, Findings};
 use super::replay::replay;
-use crate::history::{Event, What};
+use crate::record::{Event, What};
 use std::collections::BTreeMap;
 
 /// Indices that may be behind a local read.

@@ -34,7 +34,7 @@ pub use staleness::Staleness;
 #[cfg(test)]
 pub(crate) use statistics::{Counts, count};
 
-use crate::history::History;
+use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 use evidence::{Evidence, Run};
 use findings::Findings;

@@ -2,8 +2,8 @@
 //! everybody else only looks at it.
 
 use super::evidence::{Call, Evidence};
-use crate::history::Op;
 use crate::model::{Accounts, Model};
+use crate::record::Op;
 
 /// An accepted auth change.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@
 use super::evidence::{Evidence, describe, place};
 use super::findings::{Accusation, Findings};
 use super::views::Stale;
-use crate::history::{Event, What};
+use crate::record::{Event, What};
 
 /// How long a member may answer from before a revocation once the faults are healed, or once the revocation has returned
 /// if that is later. Healing was measured to take 3 s at worst, most of it for connections that must be found dead

@@ -3,8 +3,8 @@
 use super::evidence::Evidence;
 use super::findings::Findings;
 use super::replay::replay;
-use crate::history::Op;
 use crate::model::Model;
+use crate::record::Op;
 use crate::words;
 use std::collections::BTreeSet;
 use std::fmt::Write;

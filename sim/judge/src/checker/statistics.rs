@@ -1,7 +1,7 @@
 //! How much a history has seen: a test whose histories are drawn must tell quiet ones from empty ones.
 
-use crate::history::{History, Op, Outcome, What};
 use crate::model::Refusal;
+use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
 /// Calls by what became of them.

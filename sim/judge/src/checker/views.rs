@@ -5,8 +5,8 @@ use super::blame::{self, Verdicted, answers, disclosure};
 use super::evidence::{Call, Evidence, describe};
 use super::findings::{Accusation, Findings};
 use super::pass::{Pass, Use};
-use crate::history::Outcome;
 use crate::model::Refusal;
+use crate::record::Outcome;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

@@ -6,9 +6,9 @@ use super::expiry;
 use super::findings::Findings;
 use super::pass::Pass;
 use crate::checker::evidence::describe::Mistake;
-use crate::history::{Op, Outcome};
 use crate::model::Refusal;
 use crate::noncommittal::tells_nothing;
+use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 

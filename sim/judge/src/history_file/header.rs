@@ -1,11 +1,8 @@
 //! The first line of a file.
 
 use super::defect::Defect;
-use crate::history::{FORMAT_VERSION, Header, Retention};
+use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
 use serde::Deserialize;
-
-/// What the header's `format` says.
-pub const FORMAT: &str = "gatehouse-history";
 
 /// Most members that a history speaks of; far above any cluster.
 pub const MEMBERS_MAX: u64 = 1_000;
@@ -14,13 +11,13 @@ pub const MEMBERS_MAX: u64 = 1_000;
 const DRIFT_PPM_MAX: u64 = 1_000_000;
 
 /// What somebody who knows more than the format has against a header: the field, and why.
-pub type Objection<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
+pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
 
 /// Reads the line. `object` says what a caller who knows more has against a header: the field, and why.
 ///
 /// # Errors
 /// The first value that cannot be, with its place.
-pub(super) fn read(line: &str, object: Objection<'_>) -> Result<Header, Defect> {
+pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect> {
     /// What every version's header has; a newer one may have more.
     #[derive(Deserialize)]
     struct Introduction {

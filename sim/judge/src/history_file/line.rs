@@ -1,7 +1,7 @@
 //! One event as it stands in a line of the file. The fields of every kind are read straight into their places: to find
 //! the kind first and the fields afterwards would mean to store each line once more, and would lose the columns.
 
-use crate::history::{
+use crate::record::{
     Applied, Event, Failure, Installed, LeaseNote, Messages, Op, Outcome, Signed, TokenNote, What,
 };
 use crate::text::Text;

@@ -11,10 +11,15 @@ mod mutations;
 #[cfg(test)]
 mod tests;
 
-pub use header::{FORMAT, MEMBERS_MAX, Objection};
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::{
+    Objection, read_history, read_history_from, read_history_unless, write_history,
+};
+pub use crate::record::FORMAT;
+pub use header::{HeaderCheck, MEMBERS_MAX};
 
-use crate::history::{FORMAT_VERSION, History};
 use crate::input_file;
+use crate::record::{FORMAT_VERSION, History};
 use crate::sequence::Sequence;
 use defect::Defect;
 use line::Line;
@@ -75,31 +80,31 @@ pub enum HistoryError {
 ///
 /// # Errors
 /// [`HistoryError`], for the first defect in the file. Times that decrease and answers without a question are defects.
-pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
-    read_history_unless(path, &|_| None)
+pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
+    load_history_unless(path, &|_| None)
 }
 
 /// Reads a history, unless there is an objection to its header.
 ///
 /// # Errors
-/// As [`read_history`]; an objection is one more defect, at its field.
-pub fn read_history_unless(
+/// As [`load_history`]; an objection is one more defect, at its field.
+pub fn load_history_unless(
     path: impl AsRef<Path>,
-    object: Objection<'_>,
+    object: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
     let path = path.as_ref();
     let input = input_file::open(path).map_err(|cause| io_error(path, cause))?;
-    read_history_from(path, BufReader::new(input), object)
+    load_history_from(path, BufReader::new(input), object)
 }
 
 /// Reads a history that somebody has opened already. `file` is what errors call it.
 ///
 /// # Errors
-/// As [`read_history_unless`].
-pub fn read_history_from(
+/// As [`load_history_unless`].
+pub fn load_history_from(
     file: &Path,
     input: impl BufRead,
-    object: Objection<'_>,
+    object: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
     let mut lines = Lines {
         file,
@@ -152,7 +157,7 @@ pub fn read_history_from(
 ///
 /// # Errors
 /// [`HistoryError::Io`].
-pub fn write_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
+pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
     let path = path.as_ref();
     let write = || -> io::Result<()> {
         let mut output = BufWriter::new(File::create(path)?);
@@ -178,7 +183,7 @@ struct End {
     end: usize,
 }
 
-fn io_error(path: &Path, cause: io::Error) -> HistoryError {
+pub(crate) fn io_error(path: &Path, cause: io::Error) -> HistoryError {
     let file = path.to_owned();
     HistoryError::Io { file, cause }
 }

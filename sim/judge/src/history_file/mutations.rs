@@ -2,20 +2,20 @@
 //! bits. Whatever was done to its order is an error with its place, and nothing makes the reader or the judge panic.
 
 use super::*;
-use crate::judgement::judge;
+use crate::judgement::verdict_of;
 use crate::verdict::VerdictKind;
 
 /// The history of a short run of one member, set up with auth, as the simulator wrote it: one client logs in, puts and gets.
 fn recorded() -> Vec<u8> {
     let bytes = include_bytes!("testdata/short.jsonl").to_vec();
-    let history = read_history_from(Path::new("h"), bytes.as_slice(), &|_| None).unwrap();
-    assert_eq!(judge(&history).kind, VerdictKind::Ok);
+    let history = load_history_from(Path::new("h"), bytes.as_slice(), &|_| None).unwrap();
+    assert_eq!(verdict_of(&history).kind, VerdictKind::Ok);
     bytes
 }
 
 /// Reads the file; an error must name its line and column.
 fn reads(bytes: &[u8]) -> Option<History> {
-    match read_history_from(Path::new("h"), bytes, &|_| None) {
+    match load_history_from(Path::new("h"), bytes, &|_| None) {
         Ok(history) => Some(history),
         Err(error) => {
             let text = error.to_string();
@@ -105,7 +105,7 @@ fn flipped_bits_and_foreign_bytes_never_lead_to_a_panic() {
                 Some(history) => {
                     assert!(byte != 0 && byte != 0xff, "byte {at} is not text");
                     assert!(crate::judgement::is_sound(&history), "byte {at}");
-                    let _any = judge(&history);
+                    let _any = verdict_of(&history);
                 }
             }
         }

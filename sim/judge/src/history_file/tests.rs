@@ -2,7 +2,7 @@
 
 use super::defect::column_of;
 use super::*;
-use crate::history::{
+use crate::record::{
     Applied, Event, FORMAT_VERSION, Header, Installed, MessageEnd, Messages, Op, Outcome,
     Retention, Signed, SignedRules, TokenNote, TokenRules, What,
 };
@@ -22,7 +22,7 @@ fn error(bytes: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
     std::fs::write(&path, bytes).unwrap();
-    let text = read_history(&path).unwrap_err().to_string();
+    let text = load_history(&path).unwrap_err().to_string();
     let name = path.display().to_string();
     text.strip_prefix(&name).expect("names the file").to_owned()
 }
@@ -236,8 +236,8 @@ fn what_was_written_is_read_again() {
     let history = History { header, events };
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
-    write_history(&path, &history).unwrap();
-    assert_eq!(read_history(&path).unwrap(), history);
+    save_history(&path, &history).unwrap();
+    assert_eq!(load_history(&path).unwrap(), history);
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn messages_that_cannot_be_are_refused() {
 #[test]
 fn a_mark_before_the_first_letter_is_no_part_of_it() {
     let bytes = [b"\xef\xbb\xbf", &include_bytes!("testdata/short.jsonl")[..]].concat();
-    let read = read_history_from(Path::new("marked"), bytes.as_slice(), &|_| None);
+    let read = load_history_from(Path::new("marked"), bytes.as_slice(), &|_| None);
     assert!(!read.unwrap().events.is_empty());
 }
 
@@ -337,10 +337,10 @@ fn an_objection_to_the_header_is_a_defect_at_its_field() {
     for (value, name) in [("\"x\"", "x"), (" \"y/a\"", "y/a")] {
         let header = HEADER.replace("null", value);
         let text = format!("{header}\n{{\"end\":0}}\n");
-        let found = read_history_from(Path::new("h"), text.as_bytes(), &object).unwrap_err();
+        let found = load_history_from(Path::new("h"), text.as_bytes(), &object).unwrap_err();
         let column = header.find(value.trim_start()).unwrap() + 1;
         assert_eq!(found.to_string(), format!("h:1:{column}: bug: no {name}"));
-        assert!(read_history_from(Path::new("h"), text.as_bytes(), &|_| None).is_ok());
+        assert!(load_history_from(Path::new("h"), text.as_bytes(), &|_| None).is_ok());
     }
 }
 
@@ -557,7 +557,7 @@ fn records_that_fit_to_no_call_are_refused() {
 
 #[test]
 fn a_missing_file_is_named() {
-    let text = read_history("/nonexistent/h.jsonl")
+    let text = load_history("/nonexistent/h.jsonl")
         .unwrap_err()
         .to_string();
     assert!(text.starts_with("/nonexistent/h.jsonl: "), "{text}");

@@ -10,9 +10,11 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::of_history;
 pub use mark::Mark;
 
-use crate::history::{History, What};
+use crate::record::{History, What};
 use std::collections::BTreeMap;
 use watch::Watch;
 
@@ -21,7 +23,7 @@ use watch::Watch;
 pub type Marks = BTreeMap<String, u64>;
 
 /// How often `history` holds each mark; every mark stands in the answer.
-pub fn of_history(history: &History) -> Marks {
+pub fn count(history: &History) -> Marks {
     let mut watch = Watch::new(&history.header);
     let unhealed = history.events.iter();
     for event in unhealed.take_while(|event| event.what != What::Healed) {

@@ -1,11 +1,11 @@
 //! Each mark from the smallest history that holds it, and from one that only looks like it: long because there are many marks.
 
-use super::{Mark, Marks, of_history};
-use crate::history::{
+use super::{Mark, Marks, count};
+use crate::model::Refusal;
+use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
     Outcome, Reply, Signed, SignedRules, TokenNote, Watched, What,
 };
-use crate::model::Refusal;
 
 /// A history in the making: a millisecond between two events, if nobody holds the clock.
 #[derive(Default)]
@@ -140,7 +140,7 @@ impl Script {
     }
 
     fn marks(self) -> Marks {
-        of_history(&History {
+        count(&History {
             header: Header {
                 version: FORMAT_VERSION,
                 members: 3,
@@ -611,5 +611,5 @@ fn a_leader_that_cannot_sign() {
         ..Header::default()
     };
     let events = script.events;
-    assert_eq!(of_history(&History { header, events })["verifier-leads"], 1);
+    assert_eq!(count(&History { header, events })["verifier-leads"], 1);
 }

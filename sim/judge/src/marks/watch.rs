@@ -2,8 +2,8 @@
 
 use super::mark::Mark;
 use crate::clocks::Clocks;
-use crate::history::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What};
 use crate::model::{Accounts, Refusal};
+use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use super::fingerprint::Blend;
 use super::refusal::Refusal;
 use super::span::{Span, is_covered, may_be_granted};
-use crate::history::{Grant, GrantKind, Op};
+use crate::record::{Grant, GrantKind, Op};
 use crate::text::Text;
 use imbl::OrdMap;
 use std::collections::BTreeSet;

@@ -33,8 +33,8 @@ impl Blend {
 
 #[cfg(test)]
 mod tests {
-    use crate::history::{Grant, GrantKind, Op};
     use crate::model::Model;
+    use crate::record::{Grant, GrantKind, Op};
     use crate::text::Text;
 
     fn after(ops: &[Op]) -> Model {

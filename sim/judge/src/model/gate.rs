@@ -4,7 +4,7 @@ use super::accounts::Accounts;
 use super::refusal::Refusal;
 use super::span::Span;
 use super::{Caller, Model};
-use crate::history::Op;
+use crate::record::Op;
 
 impl Model {
     /// Decides whether `caller` may ask for `op`.

@@ -2,7 +2,7 @@
 
 use super::keyspace::Keyspace;
 use super::leases::Lease;
-use crate::history::{LeaseNote, Op, Reply};
+use crate::record::{LeaseNote, Op, Reply};
 use crate::text::Text;
 use std::borrow::Cow;
 
@@ -176,9 +176,9 @@ fn delete(key: Text) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Grant, GrantKind};
     use crate::model::leases::TTL_MAX;
     use crate::model::{Caller, Model, Refusal};
+    use crate::record::{Grant, GrantKind};
 
     const ALICE: Caller = Caller::Bearer { login: 100 };
     const BOB: Caller = Caller::Bearer { login: 101 };

@@ -2,7 +2,7 @@
 
 use super::fingerprint::Blend;
 use super::refusal::Refusal;
-use crate::history::Op;
+use crate::record::Op;
 use crate::text::Text;
 use imbl::OrdMap;
 

@@ -1,7 +1,7 @@
 //! Who has come to the cluster since the beginning, and who has left it. Which members have started the judge does not know.
 
 use super::refusal::Refusal;
-use crate::history::Op;
+use crate::record::Op;
 use imbl::OrdSet;
 
 #[derive(Clone, Debug, Default)]

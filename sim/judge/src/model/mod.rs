@@ -27,7 +27,7 @@ pub use span::Span;
 pub(crate) use tokens::{Ending, Token};
 pub(crate) use watcher::Watcher;
 
-use crate::history::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
+use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
 use members::Members;
 use tokens::Tokens;
 

@@ -1,7 +1,7 @@
 //! Which password each user had, and in which epoch, at every index so far: what a login may have been compared with.
 
 use super::accounts::Accounts;
-use crate::history::Op;
+use crate::record::Op;
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::ops::RangeInclusive;
@@ -113,7 +113,7 @@ impl Passwords {
 #[cfg(test)]
 mod tests {
     use super::super::Model;
-    use crate::history::Op;
+    use crate::record::Op;
     use crate::text::Text;
 
     fn model() -> Model {

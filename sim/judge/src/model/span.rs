@@ -1,7 +1,7 @@
 //! Ranges of keys, and whether a list of grants covers one: by laying the grants' pieces side by side, with none of the
 //! structures that a fast implementation would use.
 
-use crate::history::{Grant, GrantKind};
+use crate::record::{Grant, GrantKind};
 
 /// The range end that means "everything from the key on".
 const OPEN_END: &str = "\0";

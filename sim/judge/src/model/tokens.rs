@@ -1,7 +1,7 @@
 //! Simple tokens as the log has them: given by logins, refreshed by reports of their use, and ended by expiry, by room
 //! that is made for later logins, or by what moves their user's epoch. Signed tokens are noted here, and are none of theirs.
 
-use crate::history::TokenRules;
+use crate::record::TokenRules;
 use crate::text::Text;
 use imbl::{OrdMap, OrdSet};
 
@@ -161,8 +161,8 @@ fn held_token<'t>(
 #[cfg(test)]
 mod tests {
     use super::Ending;
-    use crate::history::{Op, TokenNote, TokenRules};
     use crate::model::Model;
+    use crate::record::{Op, TokenNote, TokenRules};
 
     fn model(per_user_max: u64, total_max: u64) -> Model {
         let mut model = Model::with_rules(TokenRules {

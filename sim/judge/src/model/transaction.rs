@@ -2,7 +2,7 @@
 //! earlier ones.
 
 use super::keyspace::Keyspace;
-use crate::history::{Compare, Op, Operand, Pair, Relation, Reply};
+use crate::record::{Compare, Op, Operand, Pair, Relation, Reply};
 use crate::text::Text;
 
 /// A data call at work.

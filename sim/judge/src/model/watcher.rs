@@ -2,7 +2,7 @@
 //! more.
 
 use super::{Caller, Model, Refusal, Token};
-use crate::history::Op;
+use crate::record::Op;
 use crate::text::Text;
 
 /// Who opened a watch.

@@ -1,8 +1,8 @@
 //! The calls of a history as clients saw them: sent, ended, told. Nothing that members recorded is read here.
 
-use crate::history::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::model::Refusal;
 use crate::noncommittal::tells_nothing;
+use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -144,7 +144,7 @@ fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unread
         return Ok(());
     };
     Err(Unreadable {
-        sentence: format!("call {number} ({client} {}) {why}", words::op(op)),
+        sentence: format!("call {number} ({client} {}) {why}", words::describe_op(op)),
         call: number,
     })
 }
@@ -206,7 +206,7 @@ fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadabl
                     "call {} ({} {}) was refused with `{}`, which the model does not know",
                     call.number,
                     call.client,
-                    words::op(call.op),
+                    words::describe_op(call.op),
                     message.escape_debug()
                 );
                 let call = call.number;

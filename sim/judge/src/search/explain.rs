@@ -7,9 +7,9 @@ use super::problem::{Contradiction, Ground, Problem};
 use super::shrink::{self, Shrinking, Shrunk, Why};
 use super::solve::Proof;
 use super::state::{Scope, State, Step};
-use crate::history::{Op, TokenRules};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
+use crate::record::{Op, TokenRules};
 use crate::words;
 use std::collections::BTreeSet;
 
@@ -316,7 +316,7 @@ pub(super) fn call(call: &Call<'_>) -> String {
         "call {} ({} {} on n{} at {})",
         call.number,
         call.client,
-        words::op(call.op),
+        words::describe_op(call.op),
         call.member,
         words::seconds(call.sent_us)
     )

@@ -29,9 +29,11 @@ pub mod workload;
 pub use explain::Explanation;
 pub(crate) use opinion::{is_bare, judge_alone, second};
 
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::settle;
 pub use crate::linearizability::Budget;
 
-use crate::history::History;
+use crate::record::History;
 use solve::{Solved, solve};
 
 /// What a search says of a history.
@@ -65,7 +67,7 @@ pub enum Settled {
 }
 
 /// Settles a history that the judge has read without finding it defective.
-pub fn settle(history: &History, budget: Budget) -> Settled {
+pub fn find_order(history: &History, budget: Budget) -> Settled {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,
         Err(unreadable) => {

@@ -1,9 +1,9 @@
 //! What the judge makes of the search: the verdict on a history that has nothing but what clients saw, and a second
 //! opinion on one whose members' records have been judged.
 
-use super::{Budget, Explanation, Settled, settle};
-use crate::history::{History, Outcome, What};
+use super::{Budget, Explanation, Settled, find_order};
 use crate::model::Refusal;
+use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
 
 /// Budget where the search alone judges: some tens of seconds, and a few hundred megabytes.
@@ -43,7 +43,7 @@ pub(crate) fn judge_alone(history: &History) -> Verdict {
     if let Some(verdict) = refused_as_old(history) {
         return verdict;
     }
-    match settle(history, ALONE) {
+    match find_order(history, ALONE) {
         Settled::Ordered => Verdict::ok(),
         Settled::Impossible(explanation) => violation(explanation),
         Settled::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
@@ -99,10 +99,10 @@ pub(crate) fn second(history: &History, verdict: Verdict) -> Verdict {
 
 fn comment(history: &History, mut verdict: Verdict) -> Verdict {
     // Later calls may contradict each other as well, but the verdict is not about them.
-    let until_then = settle(&until_answered(history, &verdict.calls), SECOND);
+    let until_then = find_order(&until_answered(history, &verdict.calls), SECOND);
     let settled = match until_then {
         Settled::Impossible(_) => until_then,
-        _ => settle(history, SECOND),
+        _ => find_order(history, SECOND),
     };
     match settled {
         Settled::Impossible(found) => {
@@ -154,7 +154,7 @@ fn until_answered(history: &History, calls: &[u64]) -> History {
 
 /// A verdict that two ways of judging do not share is none.
 fn doubt(history: &History, verdict: Verdict) -> Verdict {
-    match settle(history, SECOND) {
+    match find_order(history, SECOND) {
         Settled::Impossible(found) => {
             let sentence = format!(
                 "the members' records have nothing against them, but by what clients saw alone {}",

@@ -6,7 +6,7 @@
 use super::calls::{Call, NEVER, Told};
 use super::facts::{At, Facts, Orphan};
 use super::state::Scope;
-use crate::history::{Op, Reply};
+use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is known before any search.

@@ -13,8 +13,8 @@ use super::problem::{Contradiction, Ground, Problem};
 use super::slice::Slice;
 use super::solve::{Proof, Solved, solve};
 use super::state::Scope;
-use crate::history::{Op, TokenRules};
 use crate::linearizability::Budget;
+use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
 
 /// How many looks that settle nothing use the budget up.

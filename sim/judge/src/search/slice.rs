@@ -2,8 +2,8 @@
 //! could only make it harder to find an order. If the part has none, the whole has none.
 
 use super::calls::{Call, Told};
-use crate::history::Op;
 use crate::model::{Refusal, Span};
+use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One user, with every role that anybody ever tried to give it; and one key that it has, or has not, rights to, or none.

@@ -3,8 +3,8 @@
 
 use super::calls::{Call, Told};
 use super::slice::Slice;
-use crate::history::{Op, Reply};
 use crate::model::{Blend, Model, Refusal};
+use crate::record::{Op, Reply};
 use crate::sameness::is_same;
 use imbl::OrdMap;
 use std::sync::Arc;

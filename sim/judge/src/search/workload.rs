@@ -2,13 +2,16 @@
 //! its end, as the rules say, or its answer is lost. They hold what clients see and nothing else. Tests and measurements
 //! of the search share them.
 
-use crate::history::{
-    Compare, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply,
-    What,
-};
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::{make, make_with_order};
+
 use crate::history_file::FORMAT;
 use crate::model::{Caller, Model, Refusal};
 use crate::random::Random;
+use crate::record::{
+    Compare, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply,
+    What,
+};
 use crate::text::Text;
 use std::collections::BTreeMap;
 
@@ -77,13 +80,13 @@ struct Making {
 }
 
 /// Makes the history of a seed.
-pub fn make(seed: u64, size: Size) -> History {
-    make_with_order(seed, size).0
+pub fn generate(seed: u64, size: Size) -> History {
+    generate_with_order(seed, size).0
 }
 
 /// Makes the history of a seed; and says in which order the calls were decided: all that were answered, and of
 /// the others those that took effect.
-pub fn make_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
+pub fn generate_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
     let mut making = Making {
         random: Random(seed),
         model: Model::new(),

@@ -3,9 +3,9 @@
 use super::cluster::Cluster;
 use super::record::{MEMBERS, Record};
 use super::workload;
-use crate::history::{Op, Outcome, Reply, What};
 use crate::model::{Caller, Refusal};
 use crate::random::Random;
+use crate::record::{Op, Outcome, Reply, What};
 use crate::text::Text;
 
 /// How many answers get lost.

@@ -1,9 +1,9 @@
 //! The make-believe cluster: one log, the state after its last entry, and how far each member has applied it.
 
 use super::record::{MEMBERS, Record};
-use crate::history::{Applied, Op, Reply, What};
 use crate::model::{Caller, Model, Refusal};
 use crate::random::Random;
+use crate::record::{Applied, Op, Reply, What};
 use std::collections::VecDeque;
 
 /// Most entries that a member lags behind.

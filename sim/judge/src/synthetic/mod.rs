@@ -10,16 +10,19 @@ mod cluster;
 mod record;
 mod workload;
 
-use crate::history::{FORMAT_VERSION, Header, History};
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use crate::deprecated::synthetic_history as history;
+
 use crate::history_file::FORMAT;
 use crate::random::Random;
+use crate::record::{FORMAT_VERSION, Header, History};
 use client::Client;
 use cluster::Cluster;
 use record::{MEMBERS, Record};
 use workload::CLIENTS;
 
 /// A right history of `calls` calls at least (the last ones come to their end), the same for the same seed.
-pub fn history(calls: u64, seed: u64) -> History {
+pub fn generate(calls: u64, seed: u64) -> History {
     let mut record = Record::default();
     let mut rng = Random(seed);
     let mut cluster = Cluster::start(&mut record, &mut rng);
@@ -62,14 +65,14 @@ pub fn history(calls: u64, seed: u64) -> History {
 mod tests {
     use super::*;
     use crate::checker::count;
-    use crate::history::{Event, Outcome, What};
-    use crate::judgement::judge;
+    use crate::judgement::verdict_of;
+    use crate::record::{Event, Outcome, What};
     use crate::verdict::{Verdict, VerdictKind};
 
     #[test]
     fn the_judge_objects_to_nothing() {
-        let history = history(20_000, 1);
-        assert_eq!(judge(&history), Verdict::ok());
+        let history = generate(20_000, 1);
+        assert_eq!(verdict_of(&history), Verdict::ok());
         let counts = count(&history);
         assert!(counts.calls >= 20_000, "{counts:?}");
         let least = [
@@ -84,7 +87,7 @@ mod tests {
 
     #[test]
     fn one_flipped_decision_among_thousands_is_found() {
-        let right = history(20_000, 2);
+        let right = generate(20_000, 2);
         for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
             let mut history = right.clone();
             // The last entry of this decision that was told to its client.
@@ -103,7 +106,7 @@ mod tests {
                     applied.decision = to.into();
                 }
             }
-            let verdict = judge(&history);
+            let verdict = verdict_of(&history);
             assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
             assert!(
                 verdict
@@ -115,7 +118,7 @@ mod tests {
 
     #[test]
     fn one_flipped_answer_of_a_read_among_thousands_is_found() {
-        let mut history = history(20_000, 3);
+        let mut history = generate(20_000, 3);
         let is_read = |event: &Event| {
             matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }
             if !reply.kvs.is_empty())
@@ -129,14 +132,14 @@ mod tests {
             message: "etcdserver: permission denied".into(),
         };
         let call = *call;
-        let verdict = judge(&history);
+        let verdict = verdict_of(&history);
         assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
         assert_eq!(verdict.calls[0], call);
     }
 
     #[test]
     fn the_same_seed_gives_the_same_history() {
-        assert_eq!(history(500, 4), history(500, 4));
-        assert_ne!(history(500, 4), history(500, 5));
+        assert_eq!(generate(500, 4), generate(500, 4));
+        assert_ne!(generate(500, 4), generate(500, 5));
     }
 }

@@ -1,7 +1,7 @@
 //! What is written down of the make-believe cluster.
 
-use crate::history::{Event, What};
 use crate::random::Random;
+use crate::record::{Event, What};
 
 /// Members of the make-believe cluster.
 pub(super) const MEMBERS: u64 = 3;

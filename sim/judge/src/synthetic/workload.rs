@@ -2,8 +2,8 @@
 
 use super::cluster::Cluster;
 use super::record::Record;
-use crate::history::{Compare, Grant, GrantKind, Op, Operand};
 use crate::random::Random;
+use crate::record::{Compare, Grant, GrantKind, Op, Operand};
 use crate::text::Text;
 
 /// Clients with a call each.

@@ -4,7 +4,7 @@
 use super::auth::Auth;
 use super::call::{Answer, Call};
 use super::state::State;
-use crate::history::V2Ask;
+use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
 /// In the order in which they are doubted: what needs more to happen comes first.

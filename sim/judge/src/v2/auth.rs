@@ -1,7 +1,7 @@
 //! Users and roles of the v2 API, as its documentation has them.
 
 use super::call::Call;
-use crate::history::V2Ask;
+use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 

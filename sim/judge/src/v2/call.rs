@@ -1,6 +1,6 @@
 //! What clients ask, and what they are told.
 
-use crate::history::V2Ask;
+use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::BTreeSet;
 

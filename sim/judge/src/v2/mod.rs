@@ -14,8 +14,8 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use crate::history::{Event, History, Op, Outcome, V2Ask, What};
 use crate::linearizability::{History as Calls, Pending, check};
+use crate::record::{Event, History, Op, Outcome, V2Ask, What};
 use crate::verdict::{Verdict, VerdictKind};
 use call::{Answer, Call, Seen};
 use model::Rules;

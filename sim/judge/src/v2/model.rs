@@ -3,8 +3,8 @@
 use super::anomaly::Forgiven;
 use super::call::{Answer, Call};
 use super::state::State;
-use crate::history::V2Ask;
 use crate::linearizability::Model;
+use crate::record::V2Ask;
 use crate::text::Text;
 use crate::words::asked;
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 use super::auth::{Auth, Role};
 use super::call::{Answer, Call};
 use super::past::Past;
-use crate::history::V2Ask;
+use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! Stories that are right, and the same with one wrong answer.
 
 use super::apart;
-use crate::history::{
+use crate::record::{
     Event, FORMAT_VERSION, Header, History, Op, Outcome, Pair, Reply, V2Ask, What,
 };
 use crate::verdict::VerdictKind;

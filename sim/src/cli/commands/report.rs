@@ -7,9 +7,9 @@ use crate::cli::file_error::at;
 use crate::cli::options::Format;
 use crate::cli::output::{Table, json_line};
 use crate::cli::results_file::{PastRun, ResultsFile, each_once};
-use gatehouse_judge::examine;
-use gatehouse_judge::history::History;
-use gatehouse_judge::history_file::read_history;
+use gatehouse_judge::assess;
+use gatehouse_judge::history_file::load_history;
+use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
@@ -46,8 +46,8 @@ pub(crate) fn execute(
     if what.is_dir() {
         return session(what, args, out);
     }
-    let history = read_history(what)?;
-    let verdict = examine(&history).verdict;
+    let history = load_history(what)?;
+    let verdict = assess(&history).verdict;
     build(what, &history, &verdict, args, out)?;
     Ok(Exit::Expected)
 }
@@ -135,8 +135,8 @@ fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Resu
     let mut table = Table::of_many();
     let mut exit = Exit::Expected;
     for file in files {
-        let history = read_history(&file)?;
-        let verdict = examine(&history).verdict;
+        let history = load_history(&file)?;
+        let verdict = assess(&history).verdict;
         if verdict.kind == VerdictKind::Ok && args.format == Format::Text {
             // What happened there is for whoever opens the page.
             let page = write_page(&file, &history, &verdict, args)?;
@@ -148,7 +148,7 @@ fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Resu
         if history.header.bug.is_none() {
             exit = exit.worse(Exit::of(verdict.kind));
         }
-        table.add(&PastRun::of_history(&history, verdict, file).outline(), 1);
+        table.add(&PastRun::count(&history, verdict, file).outline(), 1);
     }
     if args.format == Format::Text {
         table.print(out, false)?;
@@ -221,7 +221,7 @@ fn page_of_first(
         else {
             continue;
         };
-        return build(&file, &read_history(&file)?, &run.verdict(), args, out);
+        return build(&file, &load_history(&file)?, &run.verdict(), args, out);
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use gatehouse::server::{Parts, ServerError, Tls, run_with};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, Span};
-use gatehouse_judge::history::{self, What};
+use gatehouse_judge::record::{self, What};
 use gatehouse_madsim::{Condition, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
@@ -432,10 +432,10 @@ fn installed(version: &str) -> Version {
 }
 
 /// What a member is told to keep.
-fn retention(planned: history::Retention) -> Retention {
+fn retention(planned: record::Retention) -> Retention {
     match planned {
-        history::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
-        history::Retention::Revisions(count) => {
+        record::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
+        record::Retention::Revisions(count) => {
             Retention::Revisions(i64::try_from(count).expect("a checked plan keeps fewer"))
         }
     }

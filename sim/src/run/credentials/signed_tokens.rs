@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse_clients::plan::{Issue, SignedTokens};
-use gatehouse_judge::history::{AuthStatus, Signed};
+use gatehouse_judge::record::{AuthStatus, Signed};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use madsim::time::TimeHandle;
 use serde::{Deserialize, Serialize};

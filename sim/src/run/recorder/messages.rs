@@ -7,7 +7,7 @@
 use super::members::Members;
 use gatehouse::mail::{Fate, Letter};
 use gatehouse::node::PEER_KEEPALIVE;
-use gatehouse_judge::history::{self, MessageEnd, What};
+use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -95,7 +95,7 @@ impl Messages {
 
     /// The events that tell of it all: one at least, which says that messages were watched.
     pub(super) fn tell(&self, end_us: u64, members: &Members) -> Vec<What> {
-        let mut groups: Vec<history::Messages> = Vec::new();
+        let mut groups: Vec<record::Messages> = Vec::new();
         let mut known = BTreeMap::new();
         for sent in &self.sent {
             let letter = &sent.letter;
@@ -109,7 +109,7 @@ impl Messages {
                 continue;
             };
             let group = *known.entry(letter).or_insert_with(|| {
-                groups.push(history::Messages {
+                groups.push(record::Messages {
                     from,
                     to,
                     kind: letter.kind.into(),

@@ -15,9 +15,7 @@ pub(crate) use stop_reason::StopReason;
 use gatehouse::mail::{self, Fate, Letter, Onlooker};
 use gatehouse::observer::{Observed, Observer};
 use gatehouse::state::{self, Caller, Command, Identity, Meta, Response, TokenKey};
-use gatehouse_judge::history::{
-    Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What,
-};
+use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
@@ -199,7 +197,7 @@ impl Record {
     }
 
     /// The history of what was recorded.
-    pub(crate) fn into_history(mut self, header: gatehouse_judge::history::Header) -> History {
+    pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
         let told = self.messages.take();
         let told = told.map(|messages| messages.tell(at_us, &self.members));

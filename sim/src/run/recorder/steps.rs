@@ -3,7 +3,7 @@
 
 use super::{Record, number};
 use gatehouse::state;
-use gatehouse_judge::history::{Compare, Op, Operand, Outcome, What};
+use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
 use gatehouse_judge::text::Text;
 
 impl Record {

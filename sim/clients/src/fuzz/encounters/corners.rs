@@ -5,7 +5,7 @@
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::{Compare, Op, Operand};
+use gatehouse_judge::record::{Compare, Op, Operand};
 
 /// Share of the seeds with such a client.
 const SEEDS: f64 = 0.3;

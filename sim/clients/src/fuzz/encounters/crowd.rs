@@ -5,7 +5,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::{KEYS, ORDINARY, login_as};
 use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{Client, Cluster, Members, Span, Step, When, Window};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds that have a crowd.
 const SEEDS: f64 = 0.15;

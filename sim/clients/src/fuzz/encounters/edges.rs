@@ -7,7 +7,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, login_as};
 use crate::fuzz::data_calls::local_get;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::{Compare, Grant, GrantKind, Op, Operand};
+use gatehouse_judge::record::{Compare, Grant, GrantKind, Op, Operand};
 
 /// Share of the seeds that have such a client.
 const SEEDS: f64 = 0.25;

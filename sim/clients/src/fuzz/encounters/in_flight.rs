@@ -5,7 +5,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, login_as, password};
 use crate::fuzz::data_calls::plain_put;
 use crate::plan::{Client, Cluster, Members, Span, Step, When, Window};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds with such clients.
 const SEEDS: f64 = 0.05;

@@ -5,7 +5,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{Client, MemberName, Members, Span, Step, Tokens, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds with such clients.
 const SEEDS: f64 = 0.1;

@@ -5,7 +5,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::fuzz::profile::Profile;
 use crate::plan::{Client, MemberName, Members, Span, Step, Tokens, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
 /// Share of the seeds with such clients.

@@ -13,7 +13,7 @@ pub(super) mod races;
 pub(super) mod upkeep;
 
 use crate::plan::Step;
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Adds a step to the set-up that only works as long as everybody may do everything.
 pub(super) fn before_auth_is_on(setup: &mut Vec<Step>, op: Op) {

@@ -7,7 +7,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::{login_as, password};
 use crate::fuzz::data_calls::local_get;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 /// Share of the seeds with such a client.
 const SEEDS: f64 = 0.2;

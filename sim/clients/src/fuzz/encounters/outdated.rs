@@ -6,7 +6,7 @@ use crate::fuzz::v2::{GUARDED, SWITCHING, id, password, plain, put, step};
 use crate::plan::{
     Client, Direction, Fault, FaultKind, FaultTime, MemberName, Members, Span, Step, Window,
 };
-use gatehouse_judge::history::V2Ask;
+use gatehouse_judge::record::V2Ask;
 use gatehouse_judge::text::Text;
 
 /// A key that everybody here is after.

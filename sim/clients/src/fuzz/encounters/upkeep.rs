@@ -6,7 +6,7 @@ use crate::fuzz::cast::{USERS, login_as};
 use crate::fuzz::menu::Menu;
 use crate::fuzz::profile::Profile;
 use crate::plan::{Client, Cluster, MemberName, Members, Span, Step, When};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds that have such calls.
 const SEEDS: f64 = 0.15;

@@ -8,7 +8,7 @@ use crate::fuzz::profile::Profile;
 use crate::plan::{
     Client, Cluster, Fault, FaultKind, FaultTime, MemberName, Members, Span, Step, When,
 };
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Share of the seeds in which members come or go.
 fn seeds(profile: Profile) -> f64 {

@@ -2,7 +2,7 @@
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, ROLES, USERS, grant, login_as, password};
-use gatehouse_judge::history::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 /// A question that changes nothing.
 pub(super) fn question(rng: &mut Rng) -> Op {

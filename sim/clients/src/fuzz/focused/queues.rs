@@ -2,7 +2,7 @@
 
 use super::stage::Stage;
 use crate::chance::Rng;
-use gatehouse_judge::history::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op};
 use gatehouse_judge::text::Text;
 
 /// The lock or election, and the role that may use it.

@@ -5,7 +5,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::{login_as, password};
 use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{MemberName, Members, Step};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 const ROUNDS: u64 = 5;
 

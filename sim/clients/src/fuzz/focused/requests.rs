@@ -2,7 +2,7 @@
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{KEYS, RANGES};
-use gatehouse_judge::history::{
+use gatehouse_judge::record::{
     Compare, GetOptions, Op, Operand, PutOptions, Relation, SortBy, WatchOptions,
 };
 use gatehouse_judge::text::Text;

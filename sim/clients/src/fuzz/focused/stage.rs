@@ -4,7 +4,7 @@ use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::fuzz::encounters::before_auth_is_on;
 use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberName, Members, Plan, Span, Step};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// In place of a user, for a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";

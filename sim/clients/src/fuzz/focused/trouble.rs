@@ -6,7 +6,7 @@ use crate::fuzz::menu::Menu;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::shape;
 use crate::plan::{Direction, FaultKind, MemberName, Members, MessageFates, Span, Window};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 #[derive(Clone, Copy)]
 pub(super) enum Trouble {

@@ -4,7 +4,7 @@ use super::requests::{Requests, lease_call};
 use super::stage::{ANONYMOUS, Stage};
 use crate::chance::Rng;
 use crate::plan::Members;
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// For a single member. Its learners never start, so it remains a majority.
 pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {

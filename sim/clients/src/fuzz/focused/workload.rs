@@ -7,7 +7,7 @@ use crate::chance::Rng;
 use crate::fuzz::admin_calls::AdminCalls;
 use crate::fuzz::cast::{ORDINARY, login_as};
 use crate::fuzz::menu::Menu;
-use gatehouse_judge::history::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 use Kind::{
     Admin, Compact, Delete, Get, Glance, Lease, Login, Oddity, Put, Question, Regrant, Txn,

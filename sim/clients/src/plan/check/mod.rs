@@ -17,8 +17,8 @@ use super::nearest::no_such_bug;
 use super::{Client, Fault, FaultKind, Members, Plan, Step, VERSION};
 use gatehouse::planted::Bug;
 use gatehouse::window::Window;
-use gatehouse_judge::history::Op;
 use gatehouse_judge::marks::Mark;
+use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 use value::{Checked, latency, name, rate, span, time, wrong};
 

@@ -2,7 +2,7 @@
 
 use super::value::{Checked, wrong};
 use crate::plan::Plan;
-use gatehouse_judge::history::Retention;
+use gatehouse_judge::record::Retention;
 
 /// Times that can be kept, milliseconds: members look ten times in one, and a run lasts an hour at most.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;

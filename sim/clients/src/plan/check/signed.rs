@@ -3,7 +3,7 @@
 use super::value::{Checked, wrong};
 use crate::plan::signed_tokens::METHODS;
 use crate::plan::{Plan, Step};
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Longest life of a signed token, seconds: ten days, more than any clock can be off.
 const TTL_S_MAX: u64 = 864_000;

@@ -4,7 +4,7 @@
 
 use super::value::{Checked, wrong};
 use gatehouse_judge::Span;
-use gatehouse_judge::history::Op;
+use gatehouse_judge::record::Op;
 
 /// Most operations in one branch of a transaction, and most comparisons: the server's own default.
 const TXN_OPS_MAX: usize = 128;

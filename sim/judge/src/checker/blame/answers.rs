@@ -5,8 +5,8 @@ use crate::checker::evidence::describe::Mistake;
 use crate::checker::evidence::{Call, describe};
 use crate::checker::findings::Accusation;
 use crate::checker::pass::Pass;
-use crate::history::{Op, Outcome, Reply};
 use crate::model::Refusal;
+use crate::record::{Op, Outcome, Reply};
 use crate::sameness::is_same;
 use crate::words;
 

@@ -2,8 +2,8 @@
 
 use crate::checker::evidence::{Call, describe};
 use crate::checker::pass::{Change, Pass};
-use crate::history::Op;
 use crate::model::Ending;
+use crate::record::Op;
 use crate::words;
 
 /// Grants that a sentence shows of a user; more would hide the point.

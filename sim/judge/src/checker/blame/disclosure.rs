@@ -3,8 +3,8 @@
 use crate::checker::evidence::Call;
 use crate::checker::findings::Accusation;
 use crate::checker::pass::Pass;
-use crate::history::{Outcome, Reply};
 use crate::model::Refusal;
+use crate::record::{Outcome, Reply};
 
 /// Adds to what is held against a local read what it gave away: data that was written when its caller had no
 /// access any more.

@@ -11,8 +11,8 @@ use super::evidence::{Call, Moment, describe};
 use super::findings::Accusation;
 use super::pass::Pass;
 use crate::checker::evidence::describe::Mistake;
-use crate::history::{Op, Outcome};
 use crate::model::Refusal;
+use crate::record::{Op, Outcome};
 use because::Because;
 
 /// A decision of the cluster next to the right one.

@@ -2,8 +2,8 @@
 //! the rights that a cluster would see that forgot to take away what the deletion takes.
 
 use crate::checker::pass::{Change, Pass};
-use crate::history::Op;
 use crate::model::Accounts;
+use crate::record::Op;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! The rights that a data call needs, one by one: which of them its caller lacks says what a wrong decision gave away,
 //! and whether the arithmetic of ranges went wrong (P14).
 
-use crate::history::{GrantKind, Op};
 use crate::model::{Accounts, Span};
+use crate::record::{GrantKind, Op};
 
 /// One right that a call needs.
 #[derive(Clone, Debug)]

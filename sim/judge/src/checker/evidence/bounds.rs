@@ -5,8 +5,8 @@ use super::describe;
 use super::log::Log;
 use super::run::{Call, Run};
 use crate::checker::findings::Findings;
-use crate::history::{History, Op, What};
 use crate::numbered::Numbered;
+use crate::record::{History, Op, What};
 use std::collections::BTreeMap;
 
 /// The part of the log that a call may have seen.

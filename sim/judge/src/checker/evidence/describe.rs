@@ -1,7 +1,7 @@
 //! Words for calls and their times, as the verdict's sentence uses them.
 
 use super::run::{Call, Moment, Run};
-use crate::history::{Op, Outcome};
+use crate::record::{Op, Outcome};
 use crate::words;
 
 /// What a member did wrong with a call.
@@ -25,7 +25,10 @@ fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
         "" => "an anonymous client's".to_owned(),
         user => format!("{}'s", user.escape_debug()),
     };
-    let (member, kind) = (call.member, words::kind(call.op).trim_end_matches("-with"));
+    let (member, kind) = (
+        call.member,
+        words::op_name(call.op).trim_end_matches("-with"),
+    );
     match mistake {
         Mistake::Allowed => format!("n{member} wrongly allowed {whose} {kind}"),
         Mistake::Refused => format!("n{member} wrongly refused {whose} {kind}"),
@@ -47,7 +50,7 @@ pub(crate) fn call(call: &Call<'_>) -> String {
         "call {} ({} {} on n{} at {})",
         call.number,
         call.client,
-        words::op(call.op),
+        words::describe_op(call.op),
         call.member,
         time(call.invoked)
     )

@@ -4,8 +4,8 @@
 use super::describe;
 use super::run::{Moment, Run};
 use crate::checker::findings::Findings;
-use crate::history::{Applied, Event, History, Installed, Op, What};
 use crate::numbered::Numbered;
+use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
@@ -385,7 +385,7 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
 
 /// Whether an entry's kind is that of the operation: its tag in histories and plans, or, for a login, etcd's name.
 fn has_kind(op: &Op, kind: &str) -> bool {
-    words::kind(op) == kind
+    words::op_name(op) == kind
         || matches!(
             (op, kind),
             (Op::Login { .. }, "authenticate") | (Op::PutWith { .. }, "put")

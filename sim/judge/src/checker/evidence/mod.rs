@@ -19,7 +19,7 @@ pub(crate) use run::{Call, Moment, Run};
 
 use crate::checker::findings::Findings;
 use crate::clocks::Clocks;
-use crate::history::{History, Op, TokenRules};
+use crate::record::{History, Op, TokenRules};
 
 /// All that is known of a run, for those who judge it. Nobody changes it.
 #[derive(Debug)]

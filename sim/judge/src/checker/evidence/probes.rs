@@ -2,7 +2,7 @@
 
 use super::log::Log;
 use crate::checker::findings::Findings;
-use crate::history::{Event, History, What};
+use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
 /// What a probe saw.

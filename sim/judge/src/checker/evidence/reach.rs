@@ -1,7 +1,7 @@
 //! How far each member had applied at each event.
 
 use super::run::Moment;
-use crate::history::{Event, History, What};
+use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
 /// Every member's applied index over time.

@@ -1,9 +1,9 @@
 //! Calls, made of the events that tell of them. What makes a history unfit for judging is a fault of the harness, not of
 //! the server, so it is never a violation.
 
-use crate::history::{Event, History, Op, Outcome, Signed, What};
 use crate::model::{Caller, Refusal};
 use crate::numbered::Numbered;
+use crate::record::{Event, History, Op, Outcome, Signed, What};
 use crate::sequence::Sequence;
 use std::collections::BTreeMap;
 

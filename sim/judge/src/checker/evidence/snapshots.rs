@@ -3,7 +3,7 @@
 
 use super::log::Log;
 use crate::checker::findings::Findings;
-use crate::history::{Applied, Event, History, Installed, What};
+use crate::record::{Applied, Event, History, Installed, What};
 
 /// Holds every installed state against the log, and takes the members' own comparisons.
 pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {

@@ -6,7 +6,7 @@ use super::log::Log;
 use super::reach::Reach;
 use super::run::{Moment, Run};
 use crate::checker::findings::Findings;
-use crate::history::{Event, History, Op, What};
+use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 

@@ -8,9 +8,9 @@ use super::evidence::{Call, Evidence, describe};
 use super::findings::Findings;
 use super::pass::Pass;
 use crate::checker::evidence::describe::Mistake;
-use crate::history::{Op, Outcome, Pair, place_key};
 use crate::model::Keyspace;
 use crate::noncommittal::NOT_LEADER;
+use crate::record::{Op, Outcome, Pair, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

@@ -6,8 +6,8 @@ use crate::checker::evidence::describe::Mistake;
 use crate::checker::evidence::{Call, Entry, Window, describe};
 use crate::checker::findings::Findings;
 use crate::checker::pass::Pass;
-use crate::history::Outcome;
 use crate::model::Refusal;
+use crate::record::Outcome;
 
 /// A property, and what a login did against it.
 type Objection = (&'static str, String);

@@ -13,8 +13,8 @@ use super::evidence::{Call, Entry, Evidence, describe};
 use super::expiry;
 use super::findings::Findings;
 use super::pass::{Change, Pass, Use};
-use crate::history::{Op, Reply};
 use crate::model::{Caller, Refusal};
+use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
 use step::{Diverged, Step, strange};
 

@@ -5,8 +5,8 @@ use crate::checker::evidence::{Entry, OWN_KINDS};
 use crate::checker::findings::Findings;
 use crate::checker::lifetimes;
 use crate::checker::pass::Pass;
-use crate::history::Op;
 use crate::model::Refusal;
+use crate::record::Op;
 
 /// Carries out an entry of the cluster's own.
 pub(super) fn own(pass: &mut Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {

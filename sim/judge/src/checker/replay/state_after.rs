@@ -5,7 +5,7 @@ use crate::checker::blame::names;
 use crate::checker::evidence::{Entry, describe};
 use crate::checker::findings::Findings;
 use crate::checker::pass::Pass;
-use crate::history::Op;
+use crate::record::Op;
 
 /// Compares what every member reported of its state after the entry.
 pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {

@@ -7,7 +7,7 @@ use super::evidence::{Entry, Moment, describe};
 use super::findings::{Accusation, Findings};
 use super::lifetimes::{ROUNDING_US, counted};
 use super::pass::Pass;
-use crate::history::{Op, Retention, TokenRules};
+use crate::record::{Op, Retention, TokenRules};
 
 /// Longest time between two compactions that keep a stretch of time, microseconds.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;

@@ -2,9 +2,9 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{Event, GrantKind, History, Op, Outcome, Reply, What};
-use crate::judgement::judge;
+use crate::judgement::verdict_of;
 use crate::model::Refusal;
+use crate::record::{Event, GrantKind, History, Op, Outcome, Reply, What};
 use crate::verdict::VerdictKind;
 
 /// What clients saw of a history.
@@ -29,7 +29,7 @@ fn bare(script: Script) -> History {
 /// Claims that the explanation says all of `words`.
 #[track_caller]
 fn explains(history: &History, words: &[&str]) {
-    let verdict = judge(history);
+    let verdict = verdict_of(history);
     let text = verdict.explanation.join("\n");
     for word in words {
         assert!(text.contains(word), "`{word}` is not in:\n{text}");
@@ -78,7 +78,7 @@ fn a_revoked_right_must_not_be_used() {
     let alice = script.log_in("alice", 2, "alice", "old");
     let revoke = script.done("root", 1, Some(root), revoke_role("alice", "app"));
     let write = script.forced("alice", 2, Some(alice), put("/app/x", "2"));
-    let verdict = judge(&bare(script));
+    let verdict = verdict_of(&bare(script));
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert_eq!(verdict.property.as_deref(), Some("P2"), "{verdict:?}");
     assert!(verdict.calls.contains(&revoke), "{verdict:?}");
@@ -95,7 +95,7 @@ fn a_right_that_was_given_must_be_seen() {
         put("/app/x", "2"),
         Refusal::PermissionDenied,
     );
-    let verdict = judge(&bare(script));
+    let verdict = verdict_of(&bare(script));
     assert_eq!(verdict.property.as_deref(), Some("P3"), "{verdict:?}");
     assert!(verdict.calls.contains(&write), "{verdict:?}");
 }
@@ -110,7 +110,7 @@ fn a_good_token_must_not_be_called_invalid() {
         put("/app/x", "2"),
         Refusal::InvalidToken,
     );
-    let verdict = judge(&bare(script));
+    let verdict = verdict_of(&bare(script));
     assert_eq!(verdict.property.as_deref(), Some("P7"), "{verdict:?}");
 }
 
@@ -129,7 +129,11 @@ fn an_old_token_may_have_died() {
     passes(&history);
     history.header.tokens.ttl_ms = 300_000;
     history.header.tokens.per_user_max = 1;
-    assert_eq!(judge(&history).kind, VerdictKind::Violation, "it is alone");
+    assert_eq!(
+        verdict_of(&history).kind,
+        VerdictKind::Violation,
+        "it is alone"
+    );
 }
 
 #[test]
@@ -143,7 +147,7 @@ fn a_password_is_right_or_wrong_at_some_moment_of_the_login() {
     let (mut script, root) = Script::with_auth();
     script.done("root", 1, Some(root), change_password("alice", "new"));
     script.log_in("alice", 2, "alice", "old");
-    let verdict = judge(&bare(script));
+    let verdict = verdict_of(&bare(script));
     assert_eq!(verdict.property.as_deref(), Some("P5"), "{verdict:?}");
 }
 
@@ -168,7 +172,7 @@ fn a_stale_read_and_a_pair_that_nobody_wrote_are_found() {
                 count: 1,
                 ..Reply::default()
             };
-            reply.kvs.push(crate::history::Pair {
+            reply.kvs.push(crate::record::Pair {
                 key: "x".into(),
                 value: "3".into(),
                 create_revision: 2,
@@ -206,7 +210,7 @@ fn the_state_of_an_explanation_is_true() {
     let call = script.invoke("b", 1, Some(login), put("/app/x", "2"));
     script.end(call, Err(Refusal::PermissionDenied));
     let history = bare(script);
-    let verdict = judge(&history);
+    let verdict = verdict_of(&history);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     assert!(
         verdict.sentence.contains("should have been allowed"),

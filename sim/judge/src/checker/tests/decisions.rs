@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
 use crate::model::Refusal;
+use crate::record::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
 
 #[test]
 fn a_run_through_every_kind_of_call_passes() {
@@ -398,8 +398,8 @@ fn the_content_of_an_answer_counts() {
 }
 
 /// Swaps what two entries say, on every member, and keeps the members' own running numbers in place.
-pub(super) fn swap_entries(history: &mut crate::history::History, one: u64, other: u64) {
-    let entry = |index: u64, history: &crate::history::History| {
+pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
+    let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {
             What::Applied(applied) if applied.index == index => Some(applied.clone()),
             _ => None,

@@ -3,8 +3,8 @@
 use super::script::*;
 use super::{breaks, is_undecided, passes};
 use crate::checker::{Counts, count};
-use crate::history::{Event, History, Outcome, TokenNote, What};
 use crate::model::Refusal;
+use crate::record::{Event, History, Outcome, TokenNote, What};
 
 /// A defect's name in the sentence, and what makes it.
 type Defect = (&'static str, fn(&mut What));
@@ -281,7 +281,7 @@ fn a_history_that_contradicts_itself_is_not_decided() {
     ];
     for (whats, expected) in rows {
         let events = whats.into_iter().map(at).collect();
-        let header = crate::history::Header::default();
+        let header = crate::record::Header::default();
         is_undecided(&History { header, events }, expected);
     }
     let (mut history, _) = written();
@@ -306,7 +306,7 @@ fn a_record_that_fits_to_no_other_is_not_decided() {
         if let What::Applied(applied) = &mut event.what
             && applied.index == 2
         {
-            applied.tokens = vec![crate::history::TokenNote {
+            applied.tokens = vec![crate::record::TokenNote {
                 login_index: 1,
                 refresh_count: 0,
             }]

@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{History, Op, Outcome, Reply, What};
 use crate::model::Refusal;
+use crate::record::{History, Op, Outcome, Reply, What};
 
 const LEASE: i64 = 7;
 

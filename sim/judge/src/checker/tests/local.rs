@@ -3,8 +3,8 @@
 use super::script::*;
 use super::{breaks, is_undecided, passes};
 use crate::checker::Staleness;
-use crate::history::What;
-use crate::judgement::examine;
+use crate::judgement::assess;
+use crate::record::What;
 
 #[test]
 fn a_wrong_hint_is_no_violation() {
@@ -73,7 +73,7 @@ fn a_value_from_after_the_revocation_is_named() {
 }
 
 /// A read on a member that lags behind what took the right to it; the faults are healed before or not at all.
-fn stale(wait_ms: u64, healed: bool, taking: crate::history::Op) -> (crate::history::History, u64) {
+fn stale(wait_ms: u64, healed: bool, taking: crate::record::Op) -> (crate::record::History, u64) {
     let (mut script, root) = Script::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.lagging.insert(3);
@@ -104,10 +104,10 @@ fn staleness_is_measured_from_the_return_of_what_took_the_right() {
             max_entries: 1,
             calls: 1,
         };
-        assert_eq!(examine(&history).staleness, expected);
+        assert_eq!(assess(&history).staleness, expected);
     }
     let (history, _) = stale(400, false, put("/app/x", "1"));
-    assert_eq!(examine(&history).staleness, Staleness::default());
+    assert_eq!(assess(&history).staleness, Staleness::default());
 }
 
 #[test]

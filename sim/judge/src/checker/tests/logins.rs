@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{Op, Outcome, Reply, What};
 use crate::model::Refusal;
+use crate::record::{Op, Outcome, Reply, What};
 
 /// alice's login with `old` is on its way when her password is changed; then its entry is committed with a token.
 fn overlapped() -> (Script, u64, u64) {

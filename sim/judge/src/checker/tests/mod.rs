@@ -18,20 +18,20 @@ mod standstill;
 mod tokens;
 mod watches;
 
-use crate::history::History;
-use crate::judgement::judge;
+use crate::judgement::verdict_of;
+use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 
 /// Claims that the judge has nothing to object.
 #[track_caller]
 fn passes(history: &History) {
-    assert_eq!(judge(history), Verdict::ok());
+    assert_eq!(verdict_of(history), Verdict::ok());
 }
 
 /// Claims that the judge finds `property` broken, names just these calls, and says all of `words`.
 #[track_caller]
 fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
-    let verdict = judge(history);
+    let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     assert_eq!(verdict.property.as_deref(), Some(property), "{verdict:?}");
     assert_eq!(verdict.calls, calls, "{verdict:?}");
@@ -43,7 +43,7 @@ fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
         );
     }
     assert_eq!(
-        judge(history),
+        verdict_of(history),
         verdict,
         "the same history, the same verdict"
     );
@@ -52,7 +52,7 @@ fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
 /// Claims that the judge does not decide, and says `words`.
 #[track_caller]
 fn is_undecided(history: &History, words: &str) {
-    let verdict = judge(history);
+    let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict:?}");
     assert!(verdict.sentence.contains(words), "{verdict:?}");
 }

@@ -3,8 +3,8 @@
 
 use super::generated::{RULES, Random, Run, is_rejected};
 use super::script::refused;
-use crate::history::{Applied, Event, History, Op, Outcome, Reply, What};
 use crate::model::{Ending, Model, Refusal};
+use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Right histories to change.

@@ -3,8 +3,8 @@
 
 use super::script::*;
 use super::{breaks, passes};
-use crate::history::{Compare, GrantKind, History, Op, Operand, Reply, What};
 use crate::model::Refusal;
+use crate::record::{Compare, GrantKind, History, Op, Operand, Reply, What};
 
 fn range(key: &str, range_end: &str) -> Op {
     Op::Get {

@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{Op, Reply};
 use crate::model::Refusal;
+use crate::record::{Op, Reply};
 
 #[test]
 fn a_linearizable_read_must_not_be_old() {

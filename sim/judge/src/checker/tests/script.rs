@@ -1,12 +1,12 @@
 //! Writes histories by hand: a make-believe cluster of three members that decides as the model does, unless the test
 //! says otherwise.
 
-use crate::history::{
+use crate::history_file::FORMAT;
+use crate::model::{Caller, Model, Refusal};
+use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
     Outcome, Reply, Retention, SignedRules, TokenNote, TokenRules, What,
 };
-use crate::history_file::FORMAT;
-use crate::model::{Caller, Model, Refusal};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -506,7 +506,7 @@ pub(super) fn setup() -> Vec<Op> {
 
 /// The operation's tag, as it stands in the file format.
 pub(super) fn kind(op: &Op) -> &'static str {
-    words::kind(op)
+    words::op_name(op)
 }
 
 pub(super) fn refused(refusal: Refusal) -> Outcome {

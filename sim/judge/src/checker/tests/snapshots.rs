@@ -3,7 +3,7 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{History, Installed, What};
+use crate::record::{History, Installed, What};
 
 /// Member 3 is away for two writes, gets the state, and takes part again.
 fn jumped() -> (Script, u64) {

@@ -2,7 +2,7 @@
 
 use super::script::*;
 use super::{breaks, passes};
-use crate::history::{Op, What};
+use crate::record::{Op, What};
 
 /// A cluster that is healed, and of which n3 applies nothing for so long. Meanwhile this happens.
 fn behind(ms: u64, happens: impl Fn(&mut Script)) -> Script {

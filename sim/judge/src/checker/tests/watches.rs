@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, passes};
-use crate::history::{Change, Op, Reply, Watched, What};
 use crate::model::Refusal;
+use crate::record::{Change, Op, Reply, Watched, What};
 
 /// The call that switches auth on.
 const ENABLED: u64 = 7;

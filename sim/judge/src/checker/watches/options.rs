@@ -1,8 +1,8 @@
 //! What the options of a watch promise: its filters, previous pairs, and progress that is never ahead of the changes.
 
 use crate::checker::evidence::Call;
-use crate::history::{Change, Op, Outcome, Pair, Reply};
 use crate::model::Keyspace;
+use crate::record::{Change, Op, Outcome, Pair, Reply};
 use crate::words;
 
 /// Whether a change passes the filters of the watch.

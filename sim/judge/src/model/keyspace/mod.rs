@@ -6,7 +6,7 @@ use super::fingerprint::Blend;
 use super::leases::Leases;
 use super::refusal::Refusal;
 use super::span::Span;
-use crate::history::{Change, Op, Pair, Reply};
+use crate::record::{Change, Op, Pair, Reply};
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;

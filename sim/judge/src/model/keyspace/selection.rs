@@ -1,7 +1,7 @@
 //! Reads that filter and sort.
 
 use super::Keyspace;
-use crate::history::{GetOptions, Op, Pair, Reply, SortBy};
+use crate::record::{GetOptions, Op, Pair, Reply, SortBy};
 use crate::text::Text;
 
 impl Keyspace {

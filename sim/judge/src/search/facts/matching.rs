@@ -2,8 +2,8 @@
 //! of the two, by what was seen of each key.
 
 use super::{Facts, Known};
-use crate::history::Pair;
 use crate::model::Keyspace;
+use crate::record::Pair;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;

@@ -5,8 +5,8 @@
 mod matching;
 
 use super::calls::{Call, Told};
-use crate::history::{Op, Pair, Reply};
 use crate::model::{Keyspace, Span};
+use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 

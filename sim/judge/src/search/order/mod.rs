@@ -19,9 +19,9 @@ mod placing;
 use super::calls::Told;
 use super::problem::Problem;
 use super::state::{Scope, State, Step};
-use crate::history::Op;
 use crate::linearizability::{Budget, List};
 use crate::random::Random;
+use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a search came to.

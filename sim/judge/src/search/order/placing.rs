@@ -4,8 +4,8 @@
 use super::super::calls::Told;
 use super::super::state::Scope;
 use super::{Search, always_counts, uses_up};
-use crate::history::{Op, Reply};
 use crate::model::{Blend, Refusal};
+use crate::record::{Op, Reply};
 use std::collections::BTreeMap;
 
 impl Search<'_, '_, '_, '_> {

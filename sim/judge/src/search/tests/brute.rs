@@ -1,8 +1,8 @@
 //! The obviously correct check: every order of the calls that respects real time, with every set of the calls of unknown
 //! outcome. It shares nothing with the search but the model, and asks that in its plainest form.
 
-use crate::history::{History, Op, Outcome, Reply, What};
 use crate::model::{Caller, Model, Refusal};
+use crate::record::{History, Op, Outcome, Reply, What};
 use std::collections::BTreeMap;
 
 struct Call<'h> {

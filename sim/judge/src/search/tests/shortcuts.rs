@@ -6,8 +6,8 @@ use super::super::order::{Found, Search};
 use super::super::problem::{Forced, Ground, Problem};
 use super::super::slice::Slice;
 use super::super::state::Scope;
-use super::super::{Settled, calls, settle};
-use crate::search::workload::{Size, make, make_with_order};
+use super::super::{Settled, calls, find_order};
+use crate::search::workload::{Size, generate, generate_with_order};
 
 const BUDGET: Budget = Budget {
     steps: 2_000_000,
@@ -16,7 +16,7 @@ const BUDGET: Budget = Budget {
 
 /// Claims that nothing keeps the search from the order that was.
 fn can_be_followed(seed: u64, size: Size) {
-    let (history, order) = make_with_order(seed, size);
+    let (history, order) = generate_with_order(seed, size);
     let calls = calls::read(&history).unwrap();
     let mut ground = Ground::new(&calls, |_| true).unwrap();
     let slices = Slice::all(&calls);
@@ -71,7 +71,7 @@ fn a_search_with_luck_comes_to_the_same() {
             unknown_percent: 25,
             wrong: seed % 2 == 0,
         };
-        let history = make(seed, size);
+        let history = generate(seed, size);
         let calls = calls::read(&history).unwrap();
         let Ok(ground) = Ground::new(&calls, |_| true) else {
             continue;
@@ -101,10 +101,10 @@ fn a_third_of_lost_answers_is_settled() {
             unknown_percent: 33,
             wrong: false,
         };
-        let settled = settle(&make(seed, size), BUDGET);
+        let settled = find_order(&generate(seed, size), BUDGET);
         assert_eq!(settled, Settled::Ordered, "seed {seed}");
         size.wrong = true;
-        let settled = settle(&make(seed, size), BUDGET);
+        let settled = find_order(&generate(seed, size), BUDGET);
         assert!(
             matches!(settled, Settled::Impossible(_)),
             "seed {seed}: {settled:?}"
@@ -122,7 +122,7 @@ fn right_histories_are_never_called_impossible() {
             unknown_percent: 25,
             wrong: false,
         };
-        match settle(&make(seed, size), BUDGET) {
+        match find_order(&generate(seed, size), BUDGET) {
             Settled::Ordered => ordered += 1,
             Settled::Open { .. } => {}
             other => panic!("seed {seed}: {other:?}"),
@@ -141,7 +141,7 @@ fn a_wrong_decision_is_found_and_explained() {
             unknown_percent: 25,
             wrong: true,
         };
-        if let Settled::Impossible(explanation) = settle(&make(seed, size), BUDGET) {
+        if let Settled::Impossible(explanation) = find_order(&generate(seed, size), BUDGET) {
             assert!(!explanation.calls.is_empty());
             // A long list is cut.
             let listed = explanation.calls.len().min(40);

@@ -1,11 +1,11 @@
 //! Calls that are said to have no order have none, whatever the answers of the others were; and none of them is to spare.
 
-use super::super::{Settled, Solved, calls, settle, solve};
+use super::super::{Settled, Solved, calls, find_order, solve};
 use super::agreement::AMPLE;
 use super::small;
-use crate::history::{History, Outcome, What};
 use crate::random::Random;
-use crate::search::workload::{Size, make};
+use crate::record::{History, Outcome, What};
+use crate::search::workload::{Size, generate};
 use std::collections::BTreeSet;
 
 /// The history with the answers of only these calls.
@@ -35,7 +35,7 @@ fn mutated(seed: u64) -> Option<History> {
 fn what_is_named_is_enough_and_none_of_it_is_to_spare() {
     let (mut named_several, mut minimal) = (0, 0);
     for history in (0..3_000).filter_map(mutated) {
-        let Settled::Impossible(found) = settle(&history, AMPLE) else {
+        let Settled::Impossible(found) = find_order(&history, AMPLE) else {
             continue;
         };
         let named: BTreeSet<u64> = found.calls.iter().copied().collect();
@@ -68,11 +68,11 @@ fn a_wrong_answer_about_a_role_is_explained_by_the_role() {
             unknown_percent: 20,
             wrong: false,
         };
-        let mut history = make(seed, size);
+        let mut history = generate(seed, size);
         if !forget_permissions(&mut history) {
             continue;
         }
-        let Settled::Impossible(found) = settle(&history, AMPLE) else {
+        let Settled::Impossible(found) = find_order(&history, AMPLE) else {
             continue;
         };
         let text = found.lines.join("\n");
@@ -110,7 +110,7 @@ fn a_pair_that_nobody_wrote_is_told_of_with_those_who_were_refused() {
             .lines()
             .map(|line| serde_json::from_str(line).expect("an event"));
         History {
-            header: crate::history::Header::default(),
+            header: crate::record::Header::default(),
             events: events.collect(),
         }
     };
@@ -122,7 +122,7 @@ fn a_pair_that_nobody_wrote_is_told_of_with_those_who_were_refused() {
 {"at_us":5,"event":"invoke","call":3,"client":"b","member":1,"token":null,"op":{"do":"get","key":"x"}}
 {"at_us":6,"event":"return","call":3,"outcome":{"outcome":"ok","revision":2,"count":1,"kvs":[{"key":"x","value":"1","create_revision":2,"mod_revision":2,"version":1}]}}"#,
     );
-    let Settled::Impossible(found) = settle(&history, AMPLE) else {
+    let Settled::Impossible(found) = find_order(&history, AMPLE) else {
         panic!("a refused write was seen");
     };
     assert_eq!(found.calls, [1, 3], "{found:#?}");

@@ -1,10 +1,10 @@
 //! Small random histories, so few calls that every order can be tried: some right, some with one thing changed.
 
-use crate::history::{
-    Compare, Event, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply, What,
-};
 use crate::model::{Caller, Model, Refusal};
 use crate::random::Random;
+use crate::record::{
+    Compare, Event, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply, What,
+};
 
 /// Calls after the set-up.
 const CALLS: u64 = 6;

@@ -5,10 +5,10 @@ use crate::cli::commands::{Exit, Failure};
 use crate::cli::options::Format;
 use crate::cli::output::{explain, json_line};
 use gatehouse::planted::Bug;
-use gatehouse_judge::history::{Header, What};
-use gatehouse_judge::history_file::{HistoryError, read_history_from};
+use gatehouse_judge::history_file::{HistoryError, load_history_from};
+use gatehouse_judge::record::{Header, What};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{Judgement, examine};
+use gatehouse_judge::{Judgement, assess};
 use gatehouse_sim::plan::no_such_bug;
 use serde::Serialize;
 use std::io::{BufRead, Write};
@@ -65,8 +65,8 @@ pub(super) fn judge(
     args: &CheckedArgs,
     out: &mut impl Write,
 ) -> Result<(Exit, VerdictKind), Failure> {
-    let history = read_history_from(file, input, &unknown_bug)?;
-    let Judgement { verdict, staleness } = examine(&history);
+    let history = load_history_from(file, input, &unknown_bug)?;
+    let Judgement { verdict, staleness } = assess(&history);
     let ops = history
         .events
         .iter()

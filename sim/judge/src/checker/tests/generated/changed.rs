@@ -3,17 +3,17 @@
 use super::{RUNS, Random, Run};
 use crate::checker::tests::decisions::swap_entries;
 use crate::checker::tests::script::refused;
-use crate::history::{Applied, History, Outcome, What};
-use crate::judgement::judge;
+use crate::judgement::verdict_of;
 use crate::model::Refusal;
 use crate::random::thorough;
+use crate::record::{Applied, History, Outcome, What};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
 /// Claims that the judge does not let the mutated history pass.
 #[track_caller]
 pub(in crate::checker::tests) fn is_rejected(history: &History, mutation: &str, seed: u64) {
-    let verdict = judge(history);
+    let verdict = verdict_of(history);
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }
 
@@ -178,8 +178,8 @@ fn a_scrambled_history_is_judged_without_a_panic() {
             let at = usize::try_from(random.below(history.events.len() as u64)).unwrap();
             scramble(&mut random, &mut history, at);
         }
-        let verdict = judge(&history);
-        assert_eq!(judge(&history), verdict, "seed {seed}");
+        let verdict = verdict_of(&history);
+        assert_eq!(verdict_of(&history), verdict, "seed {seed}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::Run;
 use crate::checker::tests::script::*;
-use crate::history::Op;
+use crate::record::Op;
 
 /// How far a call is on the cluster's side.
 #[derive(Clone, Copy, Debug)]

@@ -4,8 +4,8 @@
 use super::clients::{Client, Stage};
 use super::{RULES, Run};
 use crate::checker::tests::script::*;
-use crate::history::{Op, Reply, What};
 use crate::model::Refusal;
+use crate::record::{Op, Reply, What};
 
 impl Run {
     pub(super) fn lag(&mut self) {

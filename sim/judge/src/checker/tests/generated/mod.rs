@@ -11,7 +11,7 @@ pub(super) use random::Random;
 
 use super::passes;
 use super::script::*;
-use crate::history::{History, Op, TokenRules};
+use crate::record::{History, Op, TokenRules};
 use crate::verdict::VerdictKind;
 use clients::{Client, Stage};
 use std::collections::BTreeMap;

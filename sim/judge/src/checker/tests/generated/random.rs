@@ -1,7 +1,7 @@
 //! What is drawn: numbers, and the operations that clients ask for.
 
 use crate::checker::tests::script::*;
-use crate::history::{Compare, GrantKind, Op, Operand};
+use crate::record::{Compare, GrantKind, Op, Operand};
 
 /// A small generator of its own (splitmix64), so that the tests are the same everywhere.
 pub(in crate::checker::tests) struct Random(pub(in crate::checker::tests) u64);

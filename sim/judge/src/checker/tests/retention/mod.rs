@@ -2,7 +2,7 @@
 
 use super::script::{Script, put};
 use super::{breaks, is_undecided, passes};
-use crate::history::{Op, Retention, What};
+use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 

@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, passes};
-use crate::history::{Op, Reply, What};
 use crate::model::Refusal;
+use crate::record::{Op, Reply, What};
 
 /// Under this number the script knows alice's certificate.
 const CERTIFICATE: u64 = 1_000_000;

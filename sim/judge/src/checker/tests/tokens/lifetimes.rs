@@ -2,8 +2,8 @@
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
-use crate::history::{Op, Reply, TokenRules, What};
 use crate::model::Refusal;
+use crate::record::{Op, Reply, TokenRules, What};
 
 /// Lifetime of a token in these tests, milliseconds.
 const TTL_MS: u64 = 60_000;

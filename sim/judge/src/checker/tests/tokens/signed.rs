@@ -3,8 +3,8 @@
 
 use super::script::*;
 use super::{breaks, passes};
-use crate::history::{Op, Outcome, Signed, SignedRules, What};
 use crate::model::Refusal;
+use crate::record::{Op, Outcome, Signed, SignedRules, What};
 
 /// Lifetime of a token in these tests.
 const TTL_MS: i64 = 10_000;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 /// What a call asks. The same language stands in plans (as steps) and in histories. Passwords are ids.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
 pub enum Op {
     /// Authenticate: the answer's token is called by this call's number.
     Login {

@@ -19,6 +19,9 @@ use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};
 
+/// Value of [`Header::format`].
+pub const FORMAT: &str = "gatehouse-history";
+
 /// Version of the file format; a reader refuses a newer one.
 pub const FORMAT_VERSION: u32 = 1;
 
@@ -34,6 +37,7 @@ pub struct History {
 /// What was run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Header {
     /// Always `gatehouse-history`.
     pub format: String,
@@ -60,6 +64,19 @@ pub struct Header {
     /// Set if the cluster compacts by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
+}
+
+impl Header {
+    /// Creates a header of the current format version for a cluster of `members`. The other fields have their defaults.
+    pub fn new(scenario: impl Into<String>, members: u64) -> Header {
+        Header {
+            format: FORMAT.to_owned(),
+            version: FORMAT_VERSION,
+            scenario: scenario.into(),
+            members,
+            ..Header::default()
+        }
+    }
 }
 
 /// What of the past of keys can still be read, whoever leads: all members were told the same.
@@ -121,13 +138,7 @@ pub struct Event {
 impl History {
     /// The event that ends this history, with what the run itself objects to.
     pub fn ending(&self, objection: Option<&Verdict>) -> Event {
-        let failure = objection.map(|verdict| {
-            Box::new(Failure {
-                verdict: verdict.kind,
-                property: verdict.property.clone().unwrap_or_default(),
-                sentence: verdict.sentence.clone(),
-            })
-        });
+        let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
             at_us: self.events.last().map_or(0, |event| event.at_us),
             what: What::Over { failure },
@@ -150,6 +161,7 @@ const _: () = assert!(size_of::<Applied>() <= 120);
 /// Kinds of events.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum What {
     /// A client sends a call.
     Invoke {
@@ -301,6 +313,16 @@ pub struct Failure {
     pub property: String,
     /// In one sentence.
     pub sentence: String,
+}
+
+impl From<&Verdict> for Failure {
+    fn from(verdict: &Verdict) -> Failure {
+        Failure {
+            verdict: verdict.kind,
+            property: verdict.property.clone().unwrap_or_default(),
+            sentence: verdict.sentence.clone(),
+        }
+    }
 }
 
 /// One entry as one member applied it.

@@ -1,0 +1,586 @@
+//! Types and functions of earlier releases, kept so that programs written against them still build (`docs/api.md`).
+//!
+//! The types in [`history`] are frozen, because callers construct them and match them exhaustively. The checker works on their
+//! successors in [`record`]; the functions here convert between the two through the JSON form that both share.
+
+#![expect(deprecated, reason = "this file implements the deprecated items")]
+
+use crate::history_file::{self, HistoryError};
+use crate::judgement::{self, Judgement};
+use crate::marks::{self, Marks};
+use crate::search::workload::{self, Size};
+use crate::search::{self, Budget, Settled};
+use crate::verdict::Verdict;
+use crate::{input_file, record, synthetic, words};
+use history::{Header, History, Op};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+/// Frozen history types. New code uses [`record`].
+#[expect(
+    missing_docs,
+    reason = "the successors document the fields and variants"
+)]
+pub mod history {
+    use super::convert_known;
+    use crate::record;
+    use crate::text::Text;
+    use crate::verdict::Verdict;
+    use serde::{Deserialize, Serialize};
+
+    pub use crate::record::{
+        Applied, AuthStatus, Change, Compare, Condition, FORMAT_VERSION, Failure, GetOptions,
+        Grant, GrantKind, Installed, LeaseNote, MessageEnd, Messages, Operand, Outcome, Pair,
+        PutOptions, Relation, Reply, Retention, Signed, SignedRules, SortBy, TokenNote, TokenRules,
+        V2Ask, WatchOptions, Watched, place_key,
+    };
+
+    /// Frozen predecessor of [`record::History`], which documents the fields.
+    #[deprecated(note = "use `record::History`")]
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    pub struct History {
+        pub header: Header,
+        pub events: Vec<Event>,
+    }
+
+    /// Frozen predecessor of [`record::Header`], which documents the fields.
+    #[deprecated(note = "use `record::Header`")]
+    #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Header {
+        pub format: String,
+        pub version: u32,
+        pub scenario: String,
+        pub seed: u64,
+        pub bug: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub commit: Option<String>,
+        pub members: u64,
+        #[serde(default)]
+        pub tokens: TokenRules,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub signed: Option<SignedRules>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub retention: Option<Retention>,
+    }
+
+    /// Frozen predecessor of [`record::Event`], which documents the fields.
+    #[deprecated(note = "use `record::Event`")]
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    pub struct Event {
+        pub at_us: u64,
+        #[serde(flatten)]
+        pub what: What,
+    }
+
+    /// Frozen predecessor of [`record::What`], which documents the fields.
+    #[deprecated(note = "use `record::What`")]
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "event", rename_all = "kebab-case")]
+    pub enum What {
+        Invoke {
+            call: u64,
+            client: Text,
+            member: u64,
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            token: Option<u64>,
+            op: Box<Op>,
+        },
+        Return {
+            call: u64,
+            outcome: Outcome,
+        },
+        Proposed {
+            member: u64,
+            call: u64,
+            request_id: u64,
+        },
+        Served {
+            member: u64,
+            call: u64,
+            index: u64,
+        },
+        Applied(Box<Applied>),
+        Started {
+            member: u64,
+            index: u64,
+        },
+        Truncated {
+            member: u64,
+            first_index: u64,
+        },
+        SnapshotSent {
+            member: u64,
+            to: u64,
+            index: u64,
+        },
+        Installed(Box<Installed>),
+        Compared {
+            member: u64,
+            index: u64,
+            equal: bool,
+        },
+        Role {
+            member: u64,
+            term: u64,
+            leader: bool,
+        },
+        Fault {
+            what: String,
+        },
+        Certified {
+            client: Text,
+            user: Text,
+        },
+        Signed(Box<Signed>),
+        Clock {
+            member: u64,
+            ahead_us: i64,
+            drift_ppm: i64,
+        },
+        Healed,
+        Probe {
+            member: u64,
+            index: u64,
+            kv_hash: u32,
+            auth_hash: u64,
+            digest: u64,
+        },
+        Messages {
+            messages: Box<[Messages]>,
+        },
+        Over {
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            failure: Option<Box<Failure>>,
+        },
+    }
+
+    /// Frozen predecessor of [`record::Op`], which documents the fields.
+    #[deprecated(note = "use `record::Op`")]
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+    pub enum Op {
+        Login {
+            user: Text,
+            password: Text,
+        },
+        AuthEnable {},
+        AuthDisable {},
+        AuthStatus {},
+        UserAdd {
+            user: Text,
+            password: Text,
+        },
+        UserDelete {
+            user: Text,
+        },
+        UserGet {
+            user: Text,
+        },
+        UserList {},
+        ChangePassword {
+            user: Text,
+            password: Text,
+        },
+        GrantRole {
+            user: Text,
+            role: Text,
+        },
+        RevokeRole {
+            user: Text,
+            role: Text,
+        },
+        RoleAdd {
+            role: Text,
+        },
+        RoleDelete {
+            role: Text,
+        },
+        RoleGet {
+            role: Text,
+        },
+        RoleList {},
+        GrantPermission {
+            role: Text,
+            grant: Grant,
+        },
+        RevokePermission {
+            role: Text,
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+        },
+        Put {
+            key: Text,
+            value: Text,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            prev_kv: bool,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            lease: i64,
+        },
+        Get {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            serializable: bool,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            limit: i64,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            revision: i64,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            count_only: bool,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            in_parts: bool,
+        },
+        Delete {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            prev_kv: bool,
+        },
+        Txn {
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            compare: Vec<Compare>,
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            success: Vec<Op>,
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            failure: Vec<Op>,
+        },
+        LeaseGrant {
+            lease: i64,
+            ttl: i64,
+        },
+        LeaseRevoke {
+            lease: i64,
+        },
+        LeaseKeepAlive {
+            lease: i64,
+        },
+        LeaseTimeToLive {
+            lease: i64,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            keys: bool,
+        },
+        Leases {},
+        Lock {
+            name: Text,
+            lease: i64,
+        },
+        Unlock {
+            name: Text,
+            lease: i64,
+        },
+        Campaign {
+            name: Text,
+            lease: i64,
+            value: Text,
+        },
+        Proclaim {
+            name: Text,
+            lease: i64,
+            value: Text,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            elected: i64,
+        },
+        Resign {
+            name: Text,
+            lease: i64,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            elected: i64,
+        },
+        MemberAdd {
+            new: u64,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            learner: bool,
+        },
+        MemberPromote {
+            new: u64,
+        },
+        MemberRemove {
+            old: u64,
+        },
+        Compact {
+            revision: i64,
+        },
+        AlarmRaise {
+            of: u64,
+        },
+        AlarmDisarm {
+            of: u64,
+        },
+        MemberList {},
+        Alarms {},
+        MoveLeader {
+            to: u64,
+        },
+        Defragment {},
+        Watch {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            start_revision: i64,
+            for_ms: u64,
+        },
+        V2 {
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            user: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            password: Text,
+            ask: V2Ask,
+        },
+        PutWith {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            value: Text,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            prev_kv: bool,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            lease: i64,
+            #[serde(default)]
+            options: PutOptions,
+        },
+        GetWith {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            serializable: bool,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            limit: i64,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            revision: i64,
+            #[serde(default)]
+            options: Box<GetOptions>,
+        },
+        WatchWith {
+            key: Text,
+            #[serde(default, skip_serializing_if = "Text::is_empty")]
+            range_end: Text,
+            #[serde(default, skip_serializing_if = "is_zero")]
+            start_revision: i64,
+            for_ms: u64,
+            #[serde(default)]
+            options: WatchOptions,
+        },
+        Leader {
+            name: Text,
+        },
+    }
+
+    fn is_zero(number: &i64) -> bool {
+        *number == 0
+    }
+
+    impl History {
+        /// See [`record::History::ending`].
+        pub fn ending(&self, objection: Option<&Verdict>) -> Event {
+            let at_us = self.events.last().map_or(0, |event| event.at_us);
+            let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
+            Event {
+                at_us,
+                what: What::Over { failure },
+            }
+        }
+
+        /// See [`record::History::end`].
+        pub fn end(&self) -> Option<Result<(), &Failure>> {
+            match &self.events.last()?.what {
+                What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
+                _ => None,
+            }
+        }
+    }
+
+    impl From<&History> for record::History {
+        fn from(history: &History) -> record::History {
+            record::History {
+                header: convert_known(&history.header),
+                events: history.events.iter().map(convert_known).collect(),
+            }
+        }
+    }
+
+    impl Op {
+        /// See [`record::Op::is_about_leases`].
+        pub fn is_about_leases(&self) -> bool {
+            self.successor().is_about_leases()
+        }
+
+        /// See [`record::Op::has_options`].
+        pub fn has_options(&self) -> bool {
+            self.successor().has_options()
+        }
+
+        /// See [`record::Op::is_maintenance`].
+        pub fn is_maintenance(&self) -> bool {
+            self.successor().is_maintenance()
+        }
+
+        /// See [`record::Op::is_data`].
+        pub fn is_data(&self) -> bool {
+            self.successor().is_data()
+        }
+
+        /// See [`record::Op::is_local`].
+        pub fn is_local(&self) -> bool {
+            self.successor().is_local()
+        }
+
+        /// See [`record::Op::place`].
+        pub fn place(&self) -> Option<Op> {
+            self.successor().place().as_ref().map(convert_known)
+        }
+
+        pub(super) fn successor(&self) -> record::Op {
+            convert_known(self)
+        }
+    }
+}
+
+/// Predecessor of [`history_file::HeaderCheck`].
+#[deprecated(note = "use `history_file::HeaderCheck`")]
+pub type Objection<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
+
+/// Predecessor of [`verdict_of`](crate::verdict_of).
+#[deprecated(note = "use `verdict_of`")]
+pub fn judge(history: &History) -> Verdict {
+    judgement::verdict_of(&history.into())
+}
+
+/// Predecessor of [`assess`](crate::assess).
+#[deprecated(note = "use `assess`")]
+pub fn examine(history: &History) -> Judgement {
+    judgement::assess(&history.into())
+}
+
+/// Predecessor of [`assess_briefly`](crate::assess_briefly).
+#[deprecated(note = "use `assess_briefly`")]
+pub fn examine_briefly(history: &History) -> Judgement {
+    judgement::assess_briefly(&history.into())
+}
+
+/// Predecessor of [`history_file::load_history`](crate::history_file::load_history).
+///
+/// # Errors
+/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+#[deprecated(note = "use `history_file::load_history`")]
+pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
+    read_history_unless(path, &|_| None)
+}
+
+/// Predecessor of [`history_file::load_history_unless`](crate::history_file::load_history_unless).
+///
+/// # Errors
+/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+#[deprecated(note = "use `history_file::load_history_unless`")]
+pub fn read_history_unless(
+    path: impl AsRef<Path>,
+    object: Objection<'_>,
+) -> Result<History, HistoryError> {
+    let path = path.as_ref();
+    let input = input_file::open(path).map_err(|cause| history_file::io_error(path, cause))?;
+    read_history_from(path, BufReader::new(input), object)
+}
+
+/// Predecessor of [`history_file::load_history_from`](crate::history_file::load_history_from).
+///
+/// # Errors
+/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+#[deprecated(note = "use `history_file::load_history_from`")]
+pub fn read_history_from(
+    file: &Path,
+    input: impl BufRead,
+    object: Objection<'_>,
+) -> Result<History, HistoryError> {
+    let check = |header: &record::Header| object(&convert(header).ok()?);
+    let history = history_file::load_history_from(file, input, &check)?;
+    freeze(&history).map_err(|(line, cause)| HistoryError::Malformed {
+        file: file.to_owned(),
+        line,
+        column: 1,
+        what: format!(
+            "this line is newer than the deprecated `history` types; use `load_history`: {cause}"
+        ),
+    })
+}
+
+/// Predecessor of [`history_file::save_history`](crate::history_file::save_history).
+///
+/// # Errors
+/// [`HistoryError::Io`].
+#[deprecated(note = "use `history_file::save_history`")]
+pub fn write_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
+    history_file::save_history(path, &history.into())
+}
+
+/// Predecessor of [`words::op_name`](crate::words::op_name).
+#[deprecated(note = "use `words::op_name`")]
+pub fn kind(op: &Op) -> &'static str {
+    words::op_name(&op.successor())
+}
+
+/// Predecessor of [`words::describe_op`](crate::words::describe_op).
+#[deprecated(note = "use `words::describe_op`")]
+pub fn op(op: &Op) -> String {
+    words::describe_op(&op.successor())
+}
+
+/// Predecessor of [`marks::count`](crate::marks::count).
+#[deprecated(note = "use `marks::count`")]
+pub fn of_history(history: &History) -> Marks {
+    marks::count(&history.into())
+}
+
+/// Predecessor of [`search::find_order`](crate::search::find_order).
+#[deprecated(note = "use `search::find_order`")]
+pub fn settle(history: &History, budget: Budget) -> Settled {
+    search::find_order(&history.into(), budget)
+}
+
+/// Predecessor of [`search::workload::generate`](crate::search::workload::generate).
+#[deprecated(note = "use `search::workload::generate`")]
+pub fn make(seed: u64, size: Size) -> History {
+    make_with_order(seed, size).0
+}
+
+/// Predecessor of [`search::workload::generate_with_order`](crate::search::workload::generate_with_order).
+#[deprecated(note = "use `search::workload::generate_with_order`")]
+pub fn make_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
+    let (history, order) = workload::generate_with_order(seed, size);
+    (freeze_generated(&history), order)
+}
+
+/// Predecessor of [`synthetic::generate`](crate::synthetic::generate).
+#[deprecated(note = "use `synthetic::generate`")]
+pub fn synthetic_history(calls: u64, seed: u64) -> History {
+    freeze_generated(&synthetic::generate(calls, seed))
+}
+
+fn freeze_generated(history: &record::History) -> History {
+    freeze(history).expect("the generators use only calls that the frozen types have")
+}
+
+/// Converts to the frozen types. An error comes with the line number that the offending event has in a file.
+fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
+    let header = convert(&history.header).map_err(|cause| (1, cause))?;
+    let events = (2..).zip(&history.events);
+    let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
+    Ok(History {
+        header,
+        events: events.collect::<Result<_, _>>()?,
+    })
+}
+
+fn convert<T: Serialize, U: DeserializeOwned>(value: &T) -> serde_json::Result<U> {
+    serde_json::from_value(serde_json::to_value(value)?)
+}
+
+/// Converts a value that both generations of types can represent.
+fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
+    convert(value).expect("a successor has every field and variant of its frozen type")
+}

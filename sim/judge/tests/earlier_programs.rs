@@ -1,0 +1,135 @@
+//! A program that uses the history types and functions of release 0.3.0 still builds and gets the same results.
+
+#![expect(deprecated, reason = "the program predates the successors")]
+#![expect(clippy::unwrap_used, reason = "a test stops at an unexpected error")]
+
+use gatehouse_judge::history::{
+    Event, FORMAT_VERSION, Header, History, Op, Outcome, TokenRules, What,
+};
+use gatehouse_judge::history_file::{FORMAT, load_history, read_history, write_history};
+use gatehouse_judge::search::{Budget, Settled, settle};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{examine, examine_briefly, judge, marks, record, synthetic, words};
+
+/// A put that is denied although authentication is off.
+fn wrongly_denied_put() -> History {
+    // Every field is named, so a new one would break this program.
+    let header = Header {
+        format: FORMAT.to_owned(),
+        version: FORMAT_VERSION,
+        scenario: "denied".to_owned(),
+        seed: u64::MAX,
+        bug: None,
+        commit: None,
+        members: 1,
+        tokens: TokenRules::default(),
+        signed: None,
+        retention: None,
+    };
+    let op = Box::new(Op::Put {
+        key: "k".into(),
+        value: "1".into(),
+        prev_kv: false,
+        lease: 0,
+    });
+    let outcome = Outcome::Refused {
+        code: "PermissionDenied".into(),
+        message: "etcdserver: permission denied".into(),
+    };
+    let events = [
+        What::Invoke {
+            call: 1,
+            client: "alice".into(),
+            member: 1,
+            token: None,
+            op,
+        },
+        What::Return { call: 1, outcome },
+    ];
+    let events = events
+        .into_iter()
+        .zip(1..)
+        .map(|(what, at_us)| Event { at_us, what });
+    History {
+        header,
+        events: events.collect(),
+    }
+}
+
+/// Has no wildcard, so a new variant would break this program.
+fn call_of(what: &What) -> Option<&Op> {
+    match what {
+        What::Invoke { op, .. } => Some(op),
+        What::Return { .. }
+        | What::Proposed { .. }
+        | What::Served { .. }
+        | What::Applied(_)
+        | What::Started { .. }
+        | What::Truncated { .. }
+        | What::SnapshotSent { .. }
+        | What::Installed(_)
+        | What::Compared { .. }
+        | What::Role { .. }
+        | What::Fault { .. }
+        | What::Certified { .. }
+        | What::Signed(_)
+        | What::Clock { .. }
+        | What::Healed
+        | What::Probe { .. }
+        | What::Messages { .. }
+        | What::Over { .. } => None,
+    }
+}
+
+#[test]
+fn frozen_history_gets_the_same_verdict() {
+    let history = wrongly_denied_put();
+    let verdict = judge(&history);
+    assert_eq!(
+        (verdict.kind, &verdict.calls[..]),
+        (VerdictKind::Violation, &[1][..])
+    );
+    assert_eq!(examine(&history).verdict, verdict);
+    assert!(matches!(
+        settle(
+            &history,
+            Budget {
+                steps: 1_000,
+                states: 1_000
+            }
+        ),
+        Settled::Impossible(_)
+    ));
+    let op = call_of(&history.events[0].what).unwrap();
+    assert_eq!(
+        (words::kind(op), words::op(op)),
+        ("put", "put k".to_owned())
+    );
+    assert!(op.is_data() && !op.is_local() && op.place().is_none());
+}
+
+#[test]
+fn frozen_and_current_types_share_one_file_format() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("history.jsonl");
+    for mut history in [wrongly_denied_put(), synthetic::history(500, 1)] {
+        history.events.push(history.ending(None));
+        write_history(&file, &history).unwrap();
+        assert_eq!(read_history(&file).unwrap(), history);
+        assert_eq!(
+            load_history(&file).unwrap(),
+            record::History::from(&history)
+        );
+        assert_eq!(history.end(), Some(Ok(())));
+    }
+}
+
+#[test]
+fn generated_history_passes_through_the_frozen_types() {
+    let history = synthetic::history(500, 2);
+    assert_eq!(examine_briefly(&history).verdict.kind, VerdictKind::Ok);
+    assert_eq!(
+        marks::of_history(&history),
+        marks::count(&synthetic::generate(500, 2))
+    );
+}
