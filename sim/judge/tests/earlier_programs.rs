@@ -1,7 +1,6 @@
 //! A program that uses the history types and functions of release 0.3.0 still builds and gets the same results.
 
 #![expect(deprecated, reason = "the program predates the successors")]
-#![expect(clippy::unwrap_used, reason = "a test stops at an unexpected error")]
 
 use gatehouse_judge::history::{
     Event, FORMAT_VERSION, Header, History, Op, Outcome, TokenRules, What,

@@ -223,7 +223,7 @@ fn a_hole_in_the_log_is_not_decided() {
         What::Started { .. } => false,
         _ => true,
     });
-    let verdict = super::judge(&history);
+    let verdict = super::verdict_of(&history);
     assert_ne!(verdict.kind, crate::verdict::VerdictKind::Ok, "{verdict:?}");
 }
 

@@ -124,7 +124,7 @@ fn right_histories_pass() {
 fn comparing_passwords_without_a_barrier_is_found() {
     let mut found = 0;
     for seed in 0..RUNS {
-        let verdict = super::judge(&Run::generate_with(seed, true));
+        let verdict = super::verdict_of(&Run::generate_with(seed, true));
         if verdict.kind != VerdictKind::Ok {
             // Or the second opinion has found what the members' records hide.
             let property = verdict.property.as_deref();

@@ -44,7 +44,7 @@ fn a_certificate_outlives_the_password_and_keeps_no_right() {
     call(&mut script, user_add("mallory", "m"), unknown, true);
     passes(&script.clone().history());
     let late = call(&mut script, put("/app/x", "4"), Ok(()), true);
-    let verdict = crate::judgement::judge(&script.history());
+    let verdict = crate::judgement::verdict_of(&script.history());
     assert_eq!(verdict.calls.first(), Some(&late), "{verdict:?}");
 }
 
