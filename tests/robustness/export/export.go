@@ -8,6 +8,7 @@ package export
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"gatehouse.test/robustness/history"
@@ -89,7 +90,7 @@ func (e *exporter) addPreamble() {
 func (e *exporter) addUnloggedCall(call *history.Call, replay *model.EtcdReplay) {
 	switch op := &call.Op; {
 	case !op.IsAboutKeys():
-		e.counts["left out: outside etcd's model: "+op.Do]++
+		e.counts["left out: not about keys: "+op.Do]++
 	case call.Outcome.IsRefused():
 		e.counts["left out: refused, no effect"]++
 	case !call.Outcome.IsOK():
@@ -98,6 +99,10 @@ func (e *exporter) addUnloggedCall(call *history.Call, replay *model.EtcdReplay)
 		e.addWatch(call, replay)
 	case op.Do == "get" || op.Do == "get-with" || op.Do == "leader" || op.Do == "txn" && isReadOnly(op):
 		e.addRead(call)
+	case !slices.Contains(writeOps, op.Do):
+		// The history has a separate call for each write that Lock and Election make. What remains is the header's revision.
+		e.counts["exported: revisions of Lock and Election responses"]++
+		e.addRange(&history.Op{}, &history.Reply{}, 0, call.Outcome.Revision, during(call))
 	default:
 		e.counts["exported: acknowledged writes that are missing from the log"]++
 		read := model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{}}

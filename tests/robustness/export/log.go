@@ -12,6 +12,9 @@ import (
 // keyKinds lists the kinds of log entries that change the key-value store on behalf of a call.
 var keyKinds = []string{"put", "delete", "txn", "compact", "lease-grant", "lease-revoke"}
 
+// writeOps lists the calls that cause such entries.
+var writeOps = append([]string{"put-with"}, keyKinds...)
+
 // write is a log entry in the terms of etcd's model.
 type write struct {
 	request model.EtcdRequest
@@ -85,7 +88,7 @@ func entryIntervals(h *history.History) []interval {
 // translate returns nil for an entry without effect on keys. previous is the revision that the members had before the entry.
 func (e *exporter) translate(entry *history.Entry, before store, previous int64) (*write, error) {
 	call := entry.Call
-	isKnownCall := call != nil && call.Op.IsAboutKeys()
+	isKnownCall := call != nil && slices.Contains(writeOps, call.Op.Do)
 	switch {
 	case entry.Kind == "compact" && isKnownCall && (entry.Decision == "ok" || strings.Contains(entry.Decision, "mvcc: ")):
 		return compaction(call), nil
@@ -123,10 +126,6 @@ func (e *exporter) translateCall(call *history.Call, before store) *write {
 	case "lease-revoke":
 		w.request = revokeRequest(op.Lease)
 		response = observed(model.EtcdResponse{LeaseRevoke: &model.LeaseRevokeResponse{}, Revision: outcome.Revision})
-	case "lock", "unlock", "campaign", "proclaim", "resign":
-		// The response describes the end of the wait for a turn, which may be long after the entry and may be an error.
-		w.request, _ = e.transaction(queueWrite(op), nil, before, interval{})
-		return &w
 	default:
 		var reply *history.Reply
 		if outcome.IsOK() {

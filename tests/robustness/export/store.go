@@ -38,7 +38,7 @@ func newStore(calls []*history.Call) store {
 		}
 	}
 	for _, call := range calls {
-		collect(queueWrite(&call.Op))
+		collect(&call.Op)
 	}
 	keys := slices.Sorted(maps.Keys(written))
 	return store{model.DeterministicModel(keys).Init().(model.EtcdState), make([]int64, len(keys))}

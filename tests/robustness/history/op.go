@@ -21,11 +21,7 @@ type Op struct {
 	Compare       []Compare
 	Success       []Op
 	Failure       []Op
-	// Name is the name of a lock or an election.
-	Name string
-	// Elected is the create revision of a leader's key.
-	Elected int64
-	Options Options
+	Options       Options
 }
 
 // Options holds the options of "put-with", "get-with" and "watch-with".

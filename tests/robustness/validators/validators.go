@@ -47,9 +47,10 @@ type Verdict struct {
 	log     string
 }
 
-// Run validates the input.
+// Run validates the input. It must not run concurrently with other code that prints.
 func Run(input Input) (verdict Verdict) {
-	var log bytes.Buffer
+	var log, printed bytes.Buffer
+	stopCapture := captureStdout(&printed)
 	encoder := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "message"})
 	logger := zap.New(zapcore.NewCore(encoder, zapcore.AddSync(&log), zap.ErrorLevel))
 	defer func() {
@@ -57,6 +58,8 @@ func Run(input Input) (verdict Verdict) {
 		if cause := recover(); cause != nil {
 			fmt.Fprintln(&log, "a validator panicked:", cause)
 		}
+		stopCapture()
+		log.Write(printed.Bytes())
 		verdict.log = string(log.Bytes()[:min(log.Len(), logBytesMax)])
 	}()
 	config := validate.Config{ExpectRevisionUnique: input.UniqueRevisions}

@@ -51,18 +51,16 @@ type Workload struct {
 
 // Run runs the workload on an empty cluster.
 func (w Workload) Run(ctx context.Context, c *cluster.Cluster) (validators.Input, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	ids, start := identity.NewIDProvider(), time.Now()
 	clients, watchers := client.NewSet(ids, start), client.NewSet(ids, start)
 	defer clients.Close()
-	defer watchers.Close()
 
-	// One watcher on each member follows all keys until it has seen the last revision.
+	// One watcher on each member follows all keys until it has seen the last revision. The watchers close their own clients.
+	// They get no deadline, because after it they would reopen their watches in a busy loop.
 	lastRevision, watched := make(chan int64, 1), make(chan error, 1)
 	defer close(lastRevision)
 	go func() {
-		watched <- client.CollectClusterWatchEvents(ctx, client.CollectClusterWatchEventsParam{
+		watched <- client.CollectClusterWatchEvents(context.WithoutCancel(ctx), client.CollectClusterWatchEventsParam{
 			Lg: zap.NewNop(), Endpoints: c.Endpoints(), MaxRevisionChan: lastRevision, ClientSet: watchers,
 		})
 	}()
@@ -91,20 +89,32 @@ func (w Workload) Run(ctx context.Context, c *cluster.Cluster) (validators.Input
 }
 
 // generate runs the traffic until all faults are over.
-func (w Workload) generate(ctx context.Context, c *cluster.Cluster, clients *client.ClientSet) error {
+func (w Workload) generate(ctx context.Context, c *cluster.Cluster, clients *client.ClientSet) (err error) {
 	endpoints, generator := c.Endpoints(), w.Traffic.generator
-	if err := traffic.CheckEmptyDatabaseAtStart(ctx, zap.NewNop(), endpoints, clients); err != nil {
+	first, err := clients.NewClient(endpoints)
+	if err != nil {
 		return err
 	}
+	// The validators require a read that shows the empty store.
+	if _, err := first.Get(ctx, "first"); err != nil {
+		return fmt.Errorf("read before the traffic: %w", err)
+	}
 	var running sync.WaitGroup
-	defer running.Wait()
+	var compactionErr error
 	finish := make(chan struct{})
-	defer close(finish)
+	defer func() {
+		close(finish)
+		running.Wait()
+		err = errors.Join(err, compactionErr)
+	}()
+	if w.Compact {
+		running.Go(func() { compactionErr = compact(ctx, generator, first, finish) })
+	}
 
 	profile := traffic.KeyValueMedium
 	limiter := rate.NewLimiter(rate.Limit(profile.MaximalQPS), profile.BurstableQPS)
 	keys, objects := traffic.NewKeyStore(keyCount, "key"), traffic.NewKubernetesStorage()
-	err := errors.Join(
+	err = errors.Join(
 		traffic.SimulateKeyValueTraffic(ctx, &running, &profile, endpoints, clients, generator, traffic.RunTrafficLoopParam{
 			QPSLimiter: limiter, KeyStore: keys, Storage: objects, Finish: finish,
 			IDs:                                clients.IdentityProvider(),
@@ -115,11 +125,6 @@ func (w Workload) generate(ctx context.Context, c *cluster.Cluster, clients *cli
 			QPSLimiter: limiter, KeyStore: keys, Storage: objects, Finish: finish, Config: traffic.WatchDefault, Logger: zap.NewNop(),
 		}),
 	)
-	if err == nil && w.Compact {
-		compaction := traffic.CompactionDefault
-		loop := traffic.RunCompactLoopParam{Period: compaction.Period, Finish: finish}
-		err = traffic.SimulateCompactionTraffic(ctx, &running, &compaction, endpoints, clients, generator, loop)
-	}
 	if err != nil {
 		return err
 	}
