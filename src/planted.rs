@@ -180,11 +180,26 @@ pub enum Bug {
     RequestOptionsC,
     /// A progress notification names the next revision instead of the last one. Noticed by P11.
     RequestOptionsD,
+    /// Peer connections time out after a second, whatever the election timeout is and although data still arrives. Noticed by P22.
+    FixedPeerTimeouts,
+    /// Heartbeats wait behind large appends, on the same connection. Noticed by P22.
+    HeartbeatsBehindAppends,
+    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Noticed by P23.
+    CompactionInOneStep,
+    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd #14685).
+    /// Noticed by P9 or P11.
+    DefragmentStoresIndexOnly,
+    /// After a crash during a compaction, a member takes its revision from the newest version that the compaction keeps alive
+    /// (etcd #17780). Noticed by P9, P10 or P11.
+    RevisionFromLiveVersions,
+    /// A snapshot that arrives before the previous one is installed is staged on top of that one (after etcd #18055). Noticed by
+    /// P9.
+    SnapshotStagingKept,
 }
 
 impl Bug {
     /// Every switch, in the order of the kill table.
-    pub const ALL: [Bug; 78] = [
+    pub const ALL: [Bug; 84] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -263,9 +278,16 @@ impl Bug {
         Bug::RequestOptionsB,
         Bug::RequestOptionsC,
         Bug::RequestOptionsD,
+        Bug::FixedPeerTimeouts,
+        Bug::HeartbeatsBehindAppends,
+        Bug::CompactionInOneStep,
+        Bug::DefragmentStoresIndexOnly,
+        Bug::RevisionFromLiveVersions,
+        Bug::SnapshotStagingKept,
     ];
 
     /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
+    #[expect(clippy::too_many_lines, reason = "a table with one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
             Bug::AuthnChangepwToctouA => "authn-changepw-toctou/a",
@@ -346,6 +368,12 @@ impl Bug {
             Bug::RequestOptionsB => "request-options/b",
             Bug::RequestOptionsC => "request-options/c",
             Bug::RequestOptionsD => "request-options/d",
+            Bug::FixedPeerTimeouts => "slow-peers/a",
+            Bug::HeartbeatsBehindAppends => "slow-peers/b",
+            Bug::CompactionInOneStep => "compaction-in-one-step",
+            Bug::DefragmentStoresIndexOnly => "defragment-stores-index-only",
+            Bug::RevisionFromLiveVersions => "revision-from-live-versions",
+            Bug::SnapshotStagingKept => "snapshot-staging-kept",
         }
     }
 
@@ -421,6 +449,12 @@ impl Bug {
             Bug::RequestOptionsC => &["P11"],
             Bug::RequestOptionsD => &["P11"],
             Bug::JournalTornTailKept => &["P9", "P11"],
+            Bug::FixedPeerTimeouts => &["P22"],
+            Bug::HeartbeatsBehindAppends => &["P22"],
+            Bug::CompactionInOneStep => &["P23"],
+            Bug::DefragmentStoresIndexOnly => &["P9", "P11"],
+            Bug::RevisionFromLiveVersions => &["P9", "P10", "P11"],
+            Bug::SnapshotStagingKept => &["P9"],
         }
     }
 

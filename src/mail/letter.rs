@@ -52,8 +52,8 @@ struct Post {
     onlooker: Box<dyn Onlooker>,
     /// Messages on each stream, in the order in which they arrive.
     streams: Vec<VecDeque<u64>>,
-    /// The last stream from one member to another.
-    newest: BTreeMap<(u64, u64), usize>,
+    /// The last stream from one member to another, on each of their connections.
+    newest: BTreeMap<(u64, u64, u8), usize>,
     /// Calls on their way to a member.
     calls: BTreeMap<(u64, Call), u64>,
 }
@@ -120,18 +120,18 @@ pub(crate) struct Stream(Option<usize>);
 
 impl Stream {
     /// The sender's end of a new one.
-    pub(crate) fn open(from: u64, to: u64) -> Stream {
+    pub(crate) fn open(from: u64, to: u64, connection: u8) -> Stream {
         Stream(with(|post| {
             post.streams.push(VecDeque::new());
             let stream = post.streams.len() - 1;
-            post.newest.insert((from, to), stream);
+            post.newest.insert((from, to, connection), stream);
             stream
         }))
     }
 
     /// The receiver's end of the last one. A sender opens one after the other, and none before the receiver has answered it.
-    pub(crate) fn newest(from: u64, to: u64) -> Stream {
-        Stream(with(|post| post.newest.get(&(from, to)).copied()).flatten())
+    pub(crate) fn newest(from: u64, to: u64, connection: u8) -> Stream {
+        Stream(with(|post| post.newest.get(&(from, to, connection)).copied()).flatten())
     }
 
     /// The next message goes out on it.

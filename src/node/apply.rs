@@ -245,11 +245,39 @@ impl Applier {
         Ok((number, false))
     }
 
+    /// Removes obsolete versions from the store, which is then synced if `sync` says so. A crash before the next sync brings them back.
+    ///
+    /// # Errors
+    /// Any: the member must stop.
+    pub(super) async fn remove_versions(
+        &self,
+        writes: &[Write],
+        sync: bool,
+    ) -> Result<(), MemberError> {
+        let durability = match sync {
+            true => Durability::Synced,
+            false if writes.is_empty() => return Ok(()),
+            false => Durability::Deferred,
+        };
+        let number = self.commit(|| {
+            let transaction = self.storage.begin(durability)?;
+            transaction.tables().put_writes(writes)?;
+            transaction.commit()
+        })?;
+        if sync {
+            self.await_disk(number).await?;
+        }
+        Ok(())
+    }
+
     /// Stores and syncs all that waits for a transaction.
     ///
     /// # Errors
     /// Any: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
+        if planted(Bug::DefragmentStoresIndexOnly) {
+            return self.await_disk(self.storage.sync_without_writes()?).await;
+        }
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
         self.await_disk(number).await
     }

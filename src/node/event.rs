@@ -76,6 +76,13 @@ pub(super) enum Event {
     /// The log's entries up to this index, which have been applied, are kept for nobody any more, and the store is to use the room
     /// of what is gone.
     Outlived(u64),
+    /// A client waits for a physical compaction.
+    AwaitCompaction {
+        /// The compacted revision.
+        revision: i64,
+        /// Is answered once the store has removed the obsolete versions.
+        caller: oneshot::Sender<()>,
+    },
     /// A client wants a backup.
     Backup(oneshot::Sender<(State, Snapshot)>),
     /// The derived state is to be compared with the stored one.

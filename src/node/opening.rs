@@ -2,8 +2,9 @@
 
 use super::failure::MemberError;
 use crate::config::{Age, Config, Member as ConfigMember};
+use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking};
-use crate::state::{MemberRecord, Version};
+use crate::state::{Image, MemberRecord, State, Version};
 use crate::storage::{Commits, Identity, Loaded, Storage};
 
 /// redb's cache, bytes. A simulation runs many members in one process and has small stores.
@@ -51,13 +52,28 @@ pub(super) async fn open_as(
     let journal = disk.journal().map_err(MemberError::Disk)?;
     let blobs = disk.blobs().map_err(MemberError::Disk)?;
     let opened = blocking(|| Storage::open(backend, journal, blobs, &identity, CACHE_BYTES));
-    let (storage, loaded) = opened.map_err(unusable)?;
+    let (storage, mut loaded) = opened.map_err(unusable)?;
+    if planted(Bug::RevisionFromLiveVersions) {
+        derive_revision(&mut loaded.image);
+    }
     // Opening may have written: a new store's mark, or a repair.
     disk.barrier().await.map_err(MemberError::Disk)?;
     let counted = blocking(|| Commits::open(disk.register(), &loaded));
     let commits = counted.map_err(unusable)?;
     disk.keep().map_err(MemberError::Disk)?;
     Ok((storage, loaded, commits))
+}
+
+/// For a planted bug: resumes an incomplete compaction at the revision of the newest version that it keeps alive.
+fn derive_revision(image: &mut Image) {
+    let kept = State::restore(image.clone()).image().history;
+    if kept.len() < image.history.len() {
+        let compacted = image.meta.compact_revision;
+        let alive = kept
+            .iter()
+            .rfind(|(at, version)| !version.tombstone || at.main > compacted);
+        image.meta.kv_revision = alive.map_or(1, |(at, _)| at.main);
+    }
 }
 
 /// Who the cluster is created with: the same at every member, since none of them can ask another yet.

@@ -7,6 +7,7 @@
 
 mod address;
 mod blocking;
+mod cost;
 mod disk;
 mod memory;
 mod net;
@@ -29,6 +30,9 @@ mod tests;
 
 pub use address::{address_in, addresses_in};
 pub use blocking::blocking;
+pub(crate) use cost::charge_rows;
+#[cfg(simulated)]
+pub use cost::{limit_bandwidth, set_row_costs};
 pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};

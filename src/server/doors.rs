@@ -3,7 +3,7 @@
 use super::parts::ServerError;
 use crate::api::Answers;
 use crate::config::{ClientRules, Config, Extras, HttpAddress};
-use crate::node::{PEER_KEEPALIVE, PeerService};
+use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
     Keepalive, Listener, ServeOptions, ServerTls, Watched, bind, deadline, serve,
 };
@@ -107,19 +107,18 @@ pub(super) async fn listen(places: &[HttpAddress]) -> Result<Ports, ServerError>
 }
 
 /// Serves until it is aborted.
-pub(super) async fn serve_peers(listener: Listener, peers: PeerService, tls: Option<ServerTls>) {
+pub(super) async fn serve_peers(listener: Listener, peers: PeerService, options: ServeOptions) {
     let router = tonic::service::Routes::new(peers.into_server())
         .into_axum_router()
         .layer(axum::middleware::from_fn(deadline));
     let (_never, stop) = watch::channel(false);
-    serve(listener, router, peer_options(tls), stop).await;
+    serve(listener, router, options, stop).await;
 }
 
-pub(super) fn peer_options(tls: Option<ServerTls>) -> ServeOptions {
+pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOptions {
     ServeOptions {
         tls,
-        keepalive: Some(PEER_KEEPALIVE),
-        ..ServeOptions::default()
+        ..PeerTimeouts::new(config).serve_options()
     }
 }
 

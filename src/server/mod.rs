@@ -11,7 +11,7 @@ use crate::config::{Age, Comparisons, Config, Extras, HttpRules, Retention};
 use crate::credential::passwords::Passwords;
 use crate::node::{Member, MemberError, Node, NodeError};
 use crate::platform::{Watched, watched};
-use doors::{Doors, Ports, listen_mixed, serve_peers, spawn_all};
+use doors::{Doors, Ports, listen_mixed, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -72,7 +72,11 @@ pub async fn run_telling(
     let tls = parts.tls;
     let peers = spawn_all(peer_listeners, |(listener, secure)| {
         let tls = tls.peers.clone().filter(|_| secure);
-        serve_peers(listener, member.peers.clone(), tls)
+        serve_peers(
+            listener,
+            member.peers.clone(),
+            peer_options(member.node.config(), tls),
+        )
     });
     let (close, closing) = watched(false);
     let answers = Answers::new(member.node.clone(), credentials, rules(&extras, closing));

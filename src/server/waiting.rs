@@ -25,7 +25,7 @@ pub(super) async fn for_others(
 ) -> Result<Option<(Ports, Doors)>, ServerError> {
     let (reason, known_reason) = watched(String::new());
     let (to_peers, to_clients) = (blank_answers(config.cluster_id), api::waiting(known_reason));
-    let for_peers = |secure| peer_options(tls.peers.clone().filter(|_| secure));
+    let for_peers = |secure| peer_options(config, tls.peers.clone().filter(|_| secure));
     let for_clients = |secure| ServeOptions {
         tls: tls.clients.clone().filter(|_| secure),
         http1: Some(to_clients.clone()),

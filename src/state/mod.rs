@@ -1,7 +1,7 @@
 //! The replicated state machine: auth store, permissions, key index, transactions. Pure: same state and same entry give
 //! the same result on every member, so nothing here knows a clock, randomness, I/O, threads or async.
 //!
-//! [`State::apply`] is the only transition and [`State::restore`] the only constructor. A clone is cheap (the maps share
+//! [`State::apply`] is the only visible transition and [`State::restore`] the only constructor. A clone is cheap (the maps share
 //! structure), which is how a member publishes one consistent view to its readers.
 
 #![deny(
@@ -37,6 +37,7 @@ mod tests;
 pub(crate) use auth::{role_row, whole_roles};
 pub use command::*;
 pub use gate::{CALLS, Gate, Who};
+pub(crate) use kv::Sweep;
 pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
@@ -116,6 +117,17 @@ impl State {
     /// For a planted bug: nobody has any right.
     pub(crate) fn forget_rights(&mut self) {
         self.auth.forget_rights();
+    }
+
+    /// Starts a pass that removes the versions which are obsolete now.
+    pub(crate) fn begin_sweep(&self) -> Sweep {
+        Sweep::new(&self.kv)
+    }
+
+    /// Continues `sweep` for as long as the `budget` of versions lasts. Returns those that the store can remove, too; it must
+    /// remove the older versions of a key first. The state remains equal to what it was.
+    pub(crate) fn sweep(&mut self, sweep: &mut Sweep, budget: &mut usize) -> Vec<KvRevision> {
+        sweep.step(&mut self.kv, budget)
     }
 
     /// The whole state as it would be stored: `restore(image()) == self`.

@@ -110,6 +110,14 @@ mod space;
 #[cfg(not(simulated))]
 mod compaction;
 
+/// Compactions of many versions.
+#[cfg(not(simulated))]
+mod large_compaction;
+
+/// Members that are far apart or have little bandwidth.
+#[cfg(not(simulated))]
+mod slow_links;
+
 /// What systemd hears of a member.
 #[cfg(not(simulated))]
 mod service;

@@ -36,7 +36,7 @@ fn what_is_new_works_once_the_last_member_is_upgraded() {
     }
     for member in &cluster.members {
         eventually("the new version at every member", || {
-            (versions(&member.address()) == ["0.3.0", "0.3.0"]).then_some(())
+            (versions(&member.address()) == ["0.4.0", "0.4.0"]).then_some(())
         });
         let status = put(&member.address()).status;
         assert!([200, 201].contains(&status), "{status}");
@@ -53,7 +53,7 @@ fn an_older_member_neither_starts_nor_joins() {
     first.belongs_to("new", &list);
     first.start();
     first.serves(1);
-    assert_eq!(versions(&first.address()), ["0.3.0", "0.3.0"]);
+    assert_eq!(versions(&first.address()), ["0.4.0", "0.4.0"]);
 
     let (name, url) = (second.name().to_owned(), second.peer_url());
     let added = Etcdctl::anonymous(&first.address())
@@ -65,7 +65,7 @@ fn an_older_member_neither_starts_nor_joins() {
     second.start();
     assert!(!second.ends().success());
     let said = second.log();
-    let reason = "the member has version 0.1.0, and the cluster has version 0.3.0";
+    let reason = "the member has version 0.1.0, and the cluster has version 0.4.0";
     assert!(said.contains(reason), "{said}");
 
     first.kill();
@@ -73,7 +73,7 @@ fn an_older_member_neither_starts_nor_joins() {
     first.start();
     assert!(!first.ends().success());
     let said = first.log();
-    let reason = "this member has version 0.1.0, and its cluster has version 0.3.0";
+    let reason = "this member has version 0.1.0, and its cluster has version 0.4.0";
     assert!(said.contains(reason), "{said}");
 }
 

@@ -19,6 +19,8 @@ pub enum Purpose {
     Disk(u64),
     /// What a plan of a fuzzing profile holds; mixed with the number of profile and part.
     Plan(u64),
+    /// The speeds of the members' processors.
+    Processors,
 }
 
 impl Purpose {
@@ -28,6 +30,7 @@ impl Purpose {
             Purpose::Faults => 0x6661_756c_7473,
             Purpose::Client(client) => mix(0x0077_6f72_6b6c_6f61 ^ mix(client)),
             Purpose::Windows => 0x0077_696e_646f_7773,
+            Purpose::Processors => 0x6370_7573,
             Purpose::Links => 0x006c_696e_6b73,
             Purpose::Messages => 0x006d_6573_7361_6765,
             Purpose::Disk(member) => mix(0x6469_736b ^ mix(member)),

@@ -1,16 +1,19 @@
-//! The second half of a run: the faults are healed, and from now on the cluster owes progress. On every member a fresh
-//! login and a permitted write must succeed within [`BOUND`]; then all members must reach one applied index, at which
-//! their hashes are read for the judge. A *lost* member, whose store has rotted so that it cannot go on, owes nothing: it
-//! would have to be replaced. Nor does one without a vote.
+//! The second half of a run: the faults are healed, and from now on the cluster owes progress. On every voter a fresh login and a
+//! permitted write must succeed within [`Limits::service`]; then all voters must reach one applied index, at which their hashes are
+//! read for the judge, and learners must catch up with that index. The plan's costs stay in force, and the limits grow with them.
+//!
+//! A member that has been removed, or whose data is damaged or gone, owes nothing. `docs/server.md`: "A member that was removed
+//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory cannot start
+//! again under its old identity".
 
+use crate::run::cluster::client_keepalive;
 use crate::run::world::World;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{Call, Called, Caller, code_name};
-use gatehouse_clients::plan::{Issue, Liveness, Network, SignedTokens, Tokens};
+use gatehouse_clients::plan::{Issue, Liveness, Plan, SignedTokens, Tokens};
 use gatehouse_clients::token::Token;
 use gatehouse_judge::record::{Op, Outcome, What};
 use gatehouse_judge::words;
-use gatehouse_madsim::KEEPALIVE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,22 +21,58 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// How long the cluster may take from healing to service, virtual time. Measured over 20 seeds for each kind of fault:
-/// at worst 3.0 s to the first write when both ends of a connection ping, so 5 s; and a client may first have to notice
-/// that its own connection is dead, which takes two keepalives.
-pub(crate) const BOUND: Duration = Duration::from_secs(5)
-    .saturating_add(KEEPALIVE)
-    .saturating_add(KEEPALIVE);
+/// Time from healing to service with election timeouts of up to a second. Measured over 20 seeds for each kind of fault: at worst
+/// 3.0 s to the first write when both ends of a connection ping.
+const RECOVERY_MS: u64 = 5_000;
 
-/// How long members that answer may take to be seen at one applied index, virtual time. It moves while short-lived tokens are
-/// used and links are slow: within 7 s, one of 6,000 drawn plans had no such moment.
-const SAME_INDEX_BOUND: Duration = Duration::from_secs(60);
+/// Time in which members that answer must be seen at one applied index. The index moves while short-lived tokens are used and links
+/// are slow: within 7 s, one of 6,000 generated plans had no such moment.
+const SAME_INDEX_MS: u64 = 60_000;
 
-/// How long a single call may take before it is made again.
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time after which a single call is repeated.
+const CALL_MS: u64 = 2_000;
 
-/// The longest mean round trip that these limits allow for, milliseconds.
-const ROUND_TRIP_MS_MAX: u64 = 100;
+/// Longest mean round trip that the limits above include, milliseconds.
+const INCLUDED_ROUND_TRIP_MS: u64 = 100;
+
+/// Round trips, each with a sync, of a login and a write on a new connection to a follower.
+const CALL_ROUND_TRIPS: u64 = 8;
+
+/// Round trips to reconnect, elect a leader and find the end of a follower's log, and then make those calls.
+const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
+
+/// Time limits of the final check, in virtual time.
+#[derive(Clone, Copy)]
+struct Limits {
+    /// From healing until a member serves.
+    service: Duration,
+    /// Until all members have been seen at one applied index.
+    same_index: Duration,
+    /// For one call.
+    call: Duration,
+}
+
+impl Limits {
+    fn of(plan: &Plan) -> Limits {
+        let latency = plan.network.latency_ms;
+        let is_far = latency.low + latency.high > INCLUDED_ROUND_TRIP_MS;
+        let round_trip = plan.sync_ms() + if is_far { plan.round_trip_ms() } else { 0 };
+        // A member may have to fetch everything, in a snapshot whose parts take a round trip each, apply it, and compact it.
+        let work = plan.total_work();
+        let parts = work.bytes / plan.cluster.snapshot_part_bytes as u64;
+        let parts = if is_far { parts } else { 0 };
+        let catch_up = 2 * plan.transfer_ms(work) + 3 * plan.apply_ms(work) + parts * round_trip;
+        let recovery = RECOVERY_MS.max(RECOVERY_MS * plan.cluster.election_ms / 1_000);
+        let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
+        // A client may first have to notice that its own connection is dead.
+        let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
+        Limits {
+            service,
+            same_index: Duration::from_millis(SAME_INDEX_MS).max(2 * service),
+            call: Duration::from_millis(CALL_MS + CALL_ROUND_TRIPS * round_trip),
+        }
+    }
+}
 
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -54,18 +93,9 @@ const ISSUED_TTL_S: u64 = 3_600;
 pub(crate) enum Failure {
     /// What was not achieved in time, in one sentence.
     Late(String),
-    /// The plan's own limit of tokens keeps a proof from logging in.
+    /// The plan's own limit of tokens keeps a proof from logging in. `docs/etcd-users.md`: "At that limit, a login that does not
+    /// end one of its own user's tokens is refused with `too many requests`."
     NoRoom,
-}
-
-/// Gives a network that is too slow for the limits of the proof the default latency.
-pub(crate) fn quicken_network(world: &World) {
-    let planned = world.plan.network.latency_ms;
-    if planned.low.saturating_add(planned.high) > ROUND_TRIP_MS_MAX {
-        world
-            .cluster
-            .set_latency(Some(Network::default().latency_ms));
-    }
 }
 
 /// Proves that every member serves again, and reads their hashes.
@@ -121,6 +151,7 @@ struct Prover {
     user: Option<Liveness>,
     caller: Caller,
     healed: Instant,
+    limits: Limits,
 }
 
 impl Prover {
@@ -131,6 +162,7 @@ impl Prover {
             user: world.plan.liveness.clone(),
             caller: world.caller(format!("liveness-{member}"), None),
             healed,
+            limits: Limits::of(&world.plan),
         }
     }
 
@@ -165,12 +197,13 @@ impl Prover {
     }
 
     /// How long a login may be overtaken by those of the other proofs. Where a user may not have a token for each of them, they
-    /// end each other's, and that goes on for as long as several are left.
+    /// end each other's, and that goes on for as long as several are left. `docs/etcd-users.md`: "The next login ends the
+    /// token of this user that has been unused for longest".
     fn patience(&self) -> Duration {
         if self.world.plan.tokens.per_user_max < self.world.cluster.size() {
-            SAME_INDEX_BOUND
+            self.limits.same_index
         } else {
-            BOUND
+            self.limits.service
         }
     }
 
@@ -191,7 +224,7 @@ impl Prover {
                 member: self.member,
                 op,
                 token,
-                timeout: CALL_TIMEOUT,
+                timeout: self.limits.call,
             };
             let called = match (self.outside_issuer(), op, &self.user) {
                 (Some(_), Op::AuthStatus {}, Some(user)) => {
@@ -220,7 +253,7 @@ impl Prover {
                     format!("{code} \"{message}\"")
                 }
             };
-            if self.healed.elapsed() >= BOUND {
+            if self.healed.elapsed() >= self.limits.service {
                 let is_limited = self.world.plan.tokens.total_max < Tokens::default().total_max;
                 if is_limited && matches!(op, Op::Login { .. }) && last.contains(TOO_MANY) {
                     return Err(Failure::NoRoom);
@@ -229,7 +262,7 @@ impl Prover {
                     "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last}",
                     self.member,
                     words::describe_op(op),
-                    BOUND.as_secs(),
+                    self.limits.service.as_secs(),
                     called.number
                 )));
             }
@@ -244,7 +277,7 @@ impl Prover {
 /// asking is itself a use of a token, which the cluster reports.
 async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), String> {
     let mut seen: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
-    let start = Instant::now();
+    let (start, limits) = (Instant::now(), Limits::of(&world.plan));
     // When all members were last known to answer.
     let mut alive = start;
     let mut callers: BTreeMap<u64, Caller> = BTreeMap::new();
@@ -260,7 +293,7 @@ async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Strin
             let caller = callers.remove(member);
             (*member, caller.unwrap_or_else(|| prober(world)))
         });
-        for asked in ask_all(by_member, token.as_ref()) {
+        for asked in ask_all(by_member, token.as_ref(), limits.call) {
             let (member, caller, hashes) = asked
                 .await
                 .map_err(|error| format!("reading the hashes ended early: {error}"))?;
@@ -281,19 +314,19 @@ async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Strin
                 }
             }
         }
-        let is_whole = |probes: &&BTreeMap<u64, HashKvResponse>| {
+        let is_whole = |(_, probes): &(&u64, &BTreeMap<u64, HashKvResponse>)| {
             members.iter().all(|member| probes.contains_key(member))
         };
-        if let Some(probes) = seen.values().find(is_whole) {
+        if let Some((index, probes)) = seen.iter().find(is_whole) {
             for (member, hashes) in probes {
                 world.recorder.event(probed(*member, hashes));
             }
-            return Ok(());
+            return await_learners(world, *index, limits.service).await;
         }
         if answered == members.len() {
             alive = Instant::now();
         }
-        if alive.elapsed() >= BOUND || start.elapsed() >= SAME_INDEX_BOUND {
+        if alive.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
             return Err(format!(
                 "the members were not seen at one applied index within {} s without work ({})",
                 start.elapsed().as_secs(),
@@ -307,6 +340,25 @@ async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Strin
     }
 }
 
+/// Waits until every learner has applied `index`. Learners are not asked for more, because of `docs/behaviours.md`: "Until then it
+/// answers only Status and serializable reads".
+async fn await_learners(world: &World, index: u64, limit: Duration) -> Result<(), String> {
+    let start = Instant::now();
+    let lags = |member: &u64| {
+        world.cluster.is_running_learner(*member) && world.recorder.applied_index(*member) < index
+    };
+    while let Some(learner) = (1..=world.cluster.size()).find(lags) {
+        if start.elapsed() >= limit {
+            let seconds = limit.as_secs();
+            return Err(format!(
+                "the learner n{learner} has not applied index {index} {seconds} s after the voters"
+            ));
+        }
+        sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
 fn prober(world: &Arc<World>) -> Caller {
     world.caller("liveness", None)
 }
@@ -317,11 +369,12 @@ type Asked = (u64, Caller, Result<HashKvResponse, Status>);
 fn ask_all(
     callers: impl Iterator<Item = (u64, Caller)>,
     token: Option<&Token>,
+    timeout: Duration,
 ) -> Vec<JoinHandle<Asked>> {
     let asked = callers.map(|(member, mut caller)| {
         let token = token.cloned();
         tokio::spawn(async move {
-            let hashes = caller.hashes(member, token.as_ref(), CALL_TIMEOUT).await;
+            let hashes = caller.hashes(member, token.as_ref(), timeout).await;
             (member, caller, hashes)
         })
     });
@@ -339,7 +392,7 @@ async fn log_in(world: &Arc<World>, member: u64, user: &Liveness) -> Option<Toke
         member,
         op: &op,
         token: None,
-        timeout: CALL_TIMEOUT,
+        timeout: Limits::of(&world.plan).call,
     };
     let mut prober = prober(world);
     if is_signed {

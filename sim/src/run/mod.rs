@@ -8,6 +8,7 @@ mod cluster;
 mod credentials;
 mod expect;
 mod faults;
+mod health;
 mod liveness;
 pub mod log_lines;
 mod recorder;
@@ -238,7 +239,6 @@ async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passag
         safety(&world).await;
     }
     world.cluster.heal();
-    liveness::quicken_network(&world);
     passages.heal().await;
     world.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
@@ -299,6 +299,9 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
             }
         });
     }
+    if let Some(violation) = health::check(plan, &record.events) {
+        return Some(violation);
+    }
     match &ended.setup {
         Ok(()) => {}
         Err(SetupFailure::Refused(sentence)) => {
@@ -309,13 +312,13 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
             if !plan.windows.is_empty() {
                 sentence.push_str("; the plan's windows delay the set-up too");
             }
-            return Some(objection(VerdictKind::Stuck, PROGRESS, sentence));
+            return Some(no_progress(plan, sentence));
         }
     }
     match &ended.liveness {
         Ok(()) => {}
         Err(liveness::Failure::Late(sentence)) => {
-            return Some(objection(VerdictKind::Stuck, PROGRESS, sentence.clone()));
+            return Some(no_progress(plan, sentence.clone()));
         }
         Err(liveness::Failure::NoRoom) => {
             let sentence = format!(
@@ -330,6 +333,21 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
         return Some(objection(VerdictKind::Undecided, "history", sentence));
     }
     None
+}
+
+/// The verdict on a cluster that did not serve although no fault was in force.
+fn no_progress(plan: &Plan, sentence: String) -> Verdict {
+    let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
+    if 2 * round_trip_ms > plan.cluster.election_ms {
+        // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
+        let sentence =
+            format!("{sentence}; election_ms is too short for round trips of {round_trip_ms} ms");
+        objection(VerdictKind::Undecided, PROGRESS, sentence)
+    } else if plan.is_healthy() {
+        objection(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
+    } else {
+        objection(VerdictKind::Stuck, PROGRESS, sentence)
+    }
 }
 
 /// The first answer that a step of the scenario does not expect.

@@ -111,7 +111,11 @@ impl Site for World {
 
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel {
         let is_secured = self.plan.cluster.tls;
-        connect(member, is_secured.then(|| tls::of_client(certificate)))
+        connect(
+            &self.plan,
+            member,
+            is_secured.then(|| tls::of_client(certificate)),
+        )
     }
 
     fn has_leader(&self) -> bool {

@@ -47,6 +47,9 @@ fn frame(plan: &Plan) -> Vec<Plan> {
                 plan.cluster.election_ms = plain.election_ms;
             },
             &|plan| plan.tokens = Tokens::default(),
+            &|plan| plan.cluster.sync_ms = None,
+            &|plan| plan.cluster.row_us = None,
+            &|plan| plan.network.bandwidth_kbit = None,
             &|plan| plan.network.loss = 0.0,
             &|plan| plan.network = Network::default(),
         ],

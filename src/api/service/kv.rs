@@ -89,17 +89,17 @@ impl Api {
         Ok(answer::txn_response(header, done))
     }
 
-    /// `physical` asks to wait until the space is free again, which it always is: the store forgets with the entry.
+    /// With `physical`, the response waits until this member has removed the old versions from its store.
     pub(in crate::api) async fn compact(
         &self,
         call: &Call,
         message: pb::CompactionRequest,
     ) -> Result<pb::CompactionResponse, ApiError> {
-        let pb::CompactionRequest {
-            revision,
-            physical: _,
-        } = message;
+        let pb::CompactionRequest { revision, physical } = message;
         let (header, _) = self.write(call, Op::Compact(revision)).await?;
+        if physical {
+            self.node.await_compaction(revision).await?;
+        }
         let header = Some(header);
         Ok(pb::CompactionResponse { header })
     }

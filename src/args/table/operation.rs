@@ -4,7 +4,7 @@ use super::flag::{ALL, Flag, OURS, SINCE_5, SINCE_6, UNTIL_4, idle, renamed, wor
 use super::value::Value::{Count, Switch, Text, Time};
 
 const PAGES: &str = "the store does not use bbolt";
-const COMPACTION: &str = "a compaction removes all old versions at once";
+const COMPACTION: &str = "a compaction removes old versions in small steps between requests";
 const RAFT: &str = "members detect lost connections with their own pings";
 
 #[rustfmt::skip]

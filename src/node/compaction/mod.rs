@@ -4,6 +4,7 @@
 
 mod log_age;
 mod schedule;
+pub(super) mod sweeper;
 
 use super::event::Event;
 use super::{Node, NodeError};
@@ -14,6 +15,7 @@ use crate::state::{ApplyError, Caller, Command, Op};
 use log_age::LogAge;
 use schedule::Schedule;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// Shortest sleep: a clock that runs slowly leaves a little to wait for, again and again.
@@ -92,6 +94,21 @@ impl Compaction {
             Err(refusal) => return Err(refusal.into()),
         }
         Ok(())
+    }
+}
+
+impl Node {
+    /// Waits until this member has removed from its store what the compaction to `revision` has made obsolete.
+    pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
+        loop {
+            let (caller, done) = oneshot::channel();
+            match self.submit(Event::AwaitCompaction { revision, caller }) {
+                Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
+                // The compaction has been applied, so the call must not be rejected any more.
+                Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,
+                Err(error) => return Err(error),
+            }
+        }
     }
 }
 

@@ -5,10 +5,11 @@
 //! What is compared are digests that apply computes anyway, so it costs a small call to each member and reads nothing.
 
 use super::event::Event;
-use super::join;
 use super::{Node, NodeError, View};
 use crate::config::Comparisons;
+use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::gatehousepb::DigestRequest;
+use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{ClientTls, Setter, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
@@ -121,7 +122,7 @@ impl Comparison {
         }
     }
 
-    /// Asks all members for the digest at the index of `view`, and gives them the time of an election to get there. `None` if this
+    /// Asks all members for the digest at the index of `view`, and gives them three election timeouts to connect and get there. `None` if this
     /// member itself does not know it any more.
     async fn ask(&self, view: &View) -> Option<Said> {
         let (own, index) = (self.node.member_id(), view.applied_index());
@@ -157,8 +158,9 @@ impl Comparison {
             cluster_id: config.cluster_id,
             index,
         });
-        request.set_timeout(config.election);
-        let mut client = join::client(addresses, self.to_peers.as_ref());
+        let timeouts = PeerTimeouts::new(config);
+        request.set_timeout(timeouts.first_response);
+        let mut client = PeerClient::new(timeouts.channel(addresses, self.to_peers.clone()));
         let answer = client.digest(request).await.ok()?.into_inner();
         answer.known.then_some(answer.digest)
     }

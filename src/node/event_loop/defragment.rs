@@ -3,7 +3,7 @@
 use super::EventLoop;
 use crate::node::apply::Done;
 use crate::node::failure::MemberError;
-use crate::platform::blocking;
+use crate::platform::{blocking, charge_rows};
 
 impl EventLoop {
     /// Builds the store anew if somebody has asked for that.
@@ -13,6 +13,10 @@ impl EventLoop {
             return Ok(());
         }
         self.defragments.set(true);
+        // Obsolete versions must not be copied into the new store.
+        while self.is_sweeping() {
+            self.sweep().await?;
+        }
         let mut built = self.rebuild().await?;
         // A large value that fitted into no gap holds the file's end. It fits where the others have moved away.
         if built && self.applier.storage.has_large_gaps() {
@@ -30,6 +34,7 @@ impl EventLoop {
     async fn rebuild(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
         self.publish(Done::nothing_new()).await?;
+        charge_rows(self.raft.raft.id, self.applier.state.key_count()).await;
         let built = self.applier.defragment().await?;
         self.publish(Done::nothing_new()).await?;
         blocking(|| self.applier.storage.shorten())?;

@@ -3,11 +3,15 @@
 
 mod defragment;
 mod members;
+mod propose;
 mod snapshots;
+mod sweep;
+
+pub(super) use propose::APPEND_BYTES_MAX;
 
 use super::apply::{Applier, Done};
 use super::barriers::Barriers;
-use super::conf_change::{Appended, Hindrance};
+use super::compaction::sweeper::Sweeper;
 use super::event::{Event, Forwarded};
 use super::failure::MemberError;
 use super::lease::LeaseKeeper;
@@ -19,12 +23,11 @@ use super::snapshot::inbox::Inbox;
 use super::ticker::Ticker;
 use super::token::TokenKeeper;
 use super::versions::keeper::VersionKeeper;
-use super::versions::{is_early, needed_by_own};
+use super::versions::needed_by_own;
 use super::{NodeStatus, View, Watches};
 use crate::metrics::MemberMetrics;
 use crate::observer::{Observed, Observer};
-use crate::planted::{Bug, planted};
-use crate::platform::Setter;
+use crate::platform::{Setter, charge_rows};
 use crate::window::{self, Window};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -35,13 +38,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 /// Events taken in one wake: enough to share a sync, and few enough that a tick is not late.
 const EVENTS_PER_WAKE_MAX: usize = 512;
-
-/// Ticks that a removed member stays, so that the others hear of it: one that led is the only one to know that the change is
-/// committed, and without it they might still count on its vote.
-const FAREWELL_TICKS: u32 = 10;
-
-/// Bytes of entries proposed to raft in one message, which becomes one append to each follower.
-pub(super) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct EventLoop {
     pub(super) raft: RawNode<Log>,
@@ -88,6 +84,8 @@ pub(super) struct Later {
     defragment: Vec<oneshot::Sender<bool>>,
     /// The log's entries up to this index are to go.
     outlived: Option<u64>,
+    /// Versions that compactions have left to be removed.
+    sweeper: Sweeper,
 }
 
 impl EventLoop {
@@ -121,14 +119,15 @@ impl EventLoop {
                 let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
                 self.applier.let_go(index, log, observer).await?;
             }
+            self.sweep().await?;
             self.defragment().await?;
             self.publish_status();
         }
     }
 
-    /// Waits for events; not at all while raft has something to do.
+    /// Waits for events; not at all while raft or a compaction has something to do.
     async fn wait(&mut self, events: &mut Vec<Event>) {
-        let busy = self.raft.has_ready();
+        let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
             biased;
             // A dropped sender counts as a stop: nobody could ever send one.
@@ -189,6 +188,9 @@ impl EventLoop {
             }
             Event::Defragment(caller) => self.later.defragment.push(caller),
             Event::Outlived(index) => self.later.outlived = Some(index),
+            Event::AwaitCompaction { revision, caller } => {
+                self.later.sweeper.add_waiter(revision, caller);
+            }
             Event::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
                 // Whoever asked may have gone.
@@ -206,8 +208,10 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         if self.applier.state.is_removed(self.raft.raft.id) {
+            // A removed member stays for an election timeout, so that the others hear of it: one that led is the only one to know
+            // that the change is committed, and without it they might still count on its vote.
             self.farewell_ticks += 1;
-            if self.farewell_ticks > FAREWELL_TICKS {
+            if self.farewell_ticks > self.peers.election_ticks() {
                 return Err(MemberError::Removed);
             }
         }
@@ -250,116 +254,6 @@ impl EventLoop {
         self.check_log()
     }
 
-    /// Hands everything that waits to the leader: to raft if that is this member, else to the member that is.
-    fn propose(&mut self) {
-        let term = self.raft.raft.term;
-        if self.raft.raft.state == StateRole::Leader {
-            self.append(term);
-            return;
-        }
-        for Forwarded { answer, .. } in self.forwarded.drain(..) {
-            let _ = answer.send(Appended::No);
-        }
-        let leader = self.raft.raft.leader_id;
-        if leader != INVALID_ID {
-            self.peers.forward(leader, term, self.proposals.send(term));
-        }
-    }
-
-    /// Appends, as leader of `term`, own and forwarded proposals, in as few messages to raft as their size allows.
-    fn append(&mut self, term: u64) {
-        let mut batch = Batch::default();
-        for proposal in self.proposals.send(term) {
-            let origin = Origin::Own(proposal.request_id);
-            let (entry, alone) = (proposal.entry, proposal.is_conf_change);
-            if is_early(proposal.needs, &self.applier.state) {
-                self.tell(origin, Appended::Hindered(Hindrance::OlderMembers), term);
-            } else {
-                self.append_to(&mut batch, entry, alone, origin, term);
-            }
-        }
-        for Forwarded {
-            term: expected,
-            entry,
-            is_conf_change,
-            needs,
-            answer,
-        } in std::mem::take(&mut self.forwarded)
-        {
-            if expected == term && is_early(needs, &self.applier.state) {
-                let _ = answer.send(Appended::Hindered(Hindrance::OlderMembers));
-            } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
-                self.append_to(
-                    &mut batch,
-                    entry,
-                    is_conf_change,
-                    Origin::Peer(answer),
-                    term,
-                );
-            } else {
-                let _ = answer.send(Appended::No);
-            }
-        }
-        self.append_batch(batch, term);
-    }
-
-    fn append_to(
-        &mut self,
-        batch: &mut Batch,
-        entry: bytes::Bytes,
-        is_conf_change: bool,
-        origin: Origin,
-        term: u64,
-    ) {
-        if is_conf_change {
-            self.append_batch(std::mem::take(batch), term);
-            let appended = self.append_change(&entry);
-            self.tell(origin, appended, term);
-            return;
-        }
-        if batch.bytes + entry.len() > APPEND_BYTES_MAX {
-            self.append_batch(std::mem::take(batch), term);
-        }
-        batch.bytes += entry.len();
-        batch.entries.push(Entry {
-            data: entry,
-            ..Entry::default()
-        });
-        batch.origins.push(origin);
-    }
-
-    fn append_batch(&mut self, batch: Batch, term: u64) {
-        if batch.entries.is_empty() {
-            return;
-        }
-        let mut message = Message::default();
-        message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.raft.raft.id;
-        message.set_entries(batch.entries.into());
-        // Too much is uncommitted: a definite refusal of the whole batch.
-        let appended = match self.raft.step(message) {
-            Ok(()) => Appended::Yes,
-            Err(_) => Appended::No,
-        };
-        for origin in batch.origins {
-            self.tell(origin, appended, term);
-        }
-    }
-
-    /// Tells whoever proposed what became of it in `term`.
-    fn tell(&mut self, origin: Origin, appended: Appended, term: u64) {
-        match (origin, appended) {
-            (Origin::Own(_), Appended::Yes) => {}
-            (Origin::Own(request_id), Appended::No) => self.proposals.refused(request_id, term),
-            (Origin::Own(request_id), Appended::Hindered(hindrance)) => {
-                self.proposals.hindered(request_id, hindrance);
-            }
-            (Origin::Peer(answer), appended) => {
-                let _ = answer.send(appended);
-            }
-        }
-    }
-
     /// Begins a ReadIndex round if one is due.
     fn ask(&mut self) {
         if let Some(context) = self.barriers.begin() {
@@ -392,6 +286,7 @@ impl EventLoop {
             let applier = &mut self.applier;
             let installed = applier.install(&snapshot, hard_state, log, proposals, observer);
             let done = installed.await?;
+            self.later.sweeper.reset();
             self.publish(done).await?;
         }
         // A quorum has these, so whoever waits for them need not wait for the disk again.
@@ -434,6 +329,9 @@ impl EventLoop {
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
         let done = self.applier.apply(committed, log, proposals, observer)?;
+        let rows = done.happened.iter().map(|entry| entry.writes.len()).sum();
+        self.later.sweeper.count_written(&self.applier.state, rows);
+        charge_rows(self.raft.raft.id, rows).await;
         self.tell_raft_of(&done.conf_changes)?;
         if cfg!(simulated) && done.members_decided {
             self.compare_members();
@@ -563,20 +461,4 @@ impl EventLoop {
             changed
         });
     }
-}
-
-/// Proposals for one message to raft.
-#[derive(Default)]
-struct Batch {
-    entries: Vec<Entry>,
-    origins: Vec<Origin>,
-    bytes: usize,
-}
-
-/// Who is told whether an entry was appended.
-enum Origin {
-    /// A call of this member.
-    Own(u64),
-    /// Another member.
-    Peer(oneshot::Sender<Appended>),
 }

@@ -95,7 +95,11 @@ impl EventLoop {
     }
 
     pub(super) fn tick_snapshots(&mut self) -> Result<(), MemberError> {
-        self.raft.mut_store().offers().tick();
+        self.raft
+            .mut_store()
+            .offers()
+            .tick(self.peers.election_ticks());
+        self.inbox.keep_from(self.raft.raft.leader_id);
         let standing = self.standing();
         Ok(self.inbox.tick(standing, &self.applier.storage)?)
     }

@@ -6,6 +6,7 @@ use super::{ask, lost, others};
 use crate::config::{Age, Config, Member as ConfigMember};
 use crate::node::failure::MemberError;
 use crate::node::peer::service::another_cluster;
+use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
 use crate::platform::ClientTls;
@@ -41,8 +42,14 @@ pub async fn ask_others(
     let mut missing = config.members.len() / 2;
     let mut reminded: Option<Instant> = None;
     let mut said = String::new();
+    let timeouts = PeerTimeouts::new(config);
     loop {
-        let answers = join_all(silent.iter().map(|other| ask(other, age.version, tls))).await;
+        let answers = join_all(
+            silent
+                .iter()
+                .map(|other| ask(other, age.version, timeouts, tls)),
+        )
+        .await;
         let mut reasons = Vec::new();
         let answers = silent.into_iter().zip(answers);
         silent = Vec::new();

@@ -4,18 +4,15 @@
 pub(super) mod first_start;
 
 use super::failure::MemberError;
+use super::peer::timeouts::PeerTimeouts;
 use super::versions::handshake;
 use crate::config::{Config, Member as ConfigMember};
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
-use crate::platform::{Channel, ChannelOptions, ClientTls, REPLACE, address_in};
+use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// How long one member may take to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Completes `config` with the ids that the cluster knows.
 ///
@@ -36,7 +33,7 @@ pub(super) async fn identify(
     let mut reason = "--initial-cluster names no other member".to_owned();
     loop {
         for other in &others {
-            match ask(other, version, tls)
+            match ask(other, version, PeerTimeouts::new(config), tls)
                 .await
                 .and_then(|known| find(&known, &own))
             {
@@ -70,24 +67,16 @@ fn lost(member_id: u64) -> String {
     format!("member {member_id:016x} has run before, and its data is not here: {REPLACE}")
 }
 
-/// For a few questions to the member at `addresses`, of which there is at least one.
-pub(super) fn client(addresses: Vec<String>, tls: Option<&ClientTls>) -> PeerClient<Channel> {
-    let options = ChannelOptions {
-        connect_timeout: ANSWER_TIMEOUT,
-        ..ChannelOptions::default()
-    };
-    PeerClient::new(Channel::to_any(addresses, options, tls.cloned()))
-}
-
 async fn ask(
     member: &ConfigMember,
     version: Version,
+    timeouts: PeerTimeouts,
     tls: Option<&ClientTls>,
 ) -> Result<MembersResponse, String> {
     let addresses = member.peer_addresses().map(str::to_owned).collect();
-    let mut client = client(addresses, tls);
+    let mut client = PeerClient::new(timeouts.channel(addresses, tls.cloned()));
     let mut request = tonic::Request::new(MembersRequest {});
-    request.set_timeout(ANSWER_TIMEOUT);
+    request.set_timeout(timeouts.first_response);
     handshake::introduce(version, request.metadata_mut());
     let answer = client.members(request).await;
     let answer = answer.map_err(|status| status.message().to_owned())?;

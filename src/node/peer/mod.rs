@@ -1,11 +1,15 @@
-//! The way to the other members: one task and one stream for each of them.
+//! Connections to the other members: one task and one stream for each of them, and a second for heartbeats where needed ([`lane`]).
 //!
 //! raft copes with lost messages, so nothing here waits: a full mailbox loses messages and says so, a broken stream loses
 //! what was in it and is opened again. Proposals for the leader are calls of their own on the same connection, one for all that wait.
 
 pub(in crate::node) mod guard;
+mod lane;
 mod letter;
+mod repeated_append;
 pub(in crate::node) mod service;
+mod stream;
+pub(in crate::node) mod timeouts;
 mod trouble;
 
 use crate::config::Config;
@@ -14,67 +18,40 @@ use crate::metrics::{MemberMetrics, PeerMetrics};
 use crate::node::conf_change::Appended;
 use crate::node::event::Event;
 use crate::node::handle::Common;
-use crate::node::peer::service::REMOVED;
 use crate::node::proposal::Outgoing;
 use crate::node::snapshot::offers::Offer;
 use crate::node::snapshot::sender::Transfer;
-use crate::node::versions::handshake;
+use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::pb::gatehousepb::{ForwardRequest, RaftFrame};
-use crate::platform::{
-    Channel, ChannelOptions, ClientTls, Clock, Keepalive, address_in, addresses_in, is_unsent,
-    random_u64,
-};
+use crate::planted::{Bug, planted};
+use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
-use bytes::Bytes;
+use lane::Lane;
 use letter::letter;
-use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
+use repeated_append::{RepeatedAppends, entry_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStream, encode};
+use timeouts::PeerTimeouts;
 use tokio::sync::mpsc;
-use tokio::sync::mpsc::error::TryRecvError;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status, Streaming};
-use trouble::{Trouble, cause};
-
-/// Pings on every connection between members, from both ends: a partition is silent, and without them a connection
-/// needs seven seconds to recover from it.
-pub const PEER_KEEPALIVE: Keepalive = Keepalive {
-    interval: Duration::from_millis(500),
-    timeout: Duration::from_secs(1),
-};
 
 /// Messages that wait for a member's stream. Twice raft's window of unanswered appends.
 const MAILBOX_MESSAGES_MAX: usize = 1024;
 
-/// Messages put into one frame while their bytes stay below [`FRAME_BYTES_SOFT_MAX`].
-const FRAME_MESSAGES_MAX: usize = 256;
-
-/// A frame that has reached this size, bytes, takes no more messages. A single message may be larger.
-const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
-
-/// Frames that wait for the connection. Few, so that a slow connection fills the mailbox, which notices.
-const FRAMES_WAITING_MAX: usize = 4;
-
-/// How long opening a stream may take.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Shortest pause before a broken stream is opened again, and the most that chance adds to it.
-const REOPEN_PAUSE: Duration = Duration::from_millis(100);
-
-/// Ticks of silence after which a member counts as away.
-const SILENT_TICKS_MAX: u32 = 10;
+/// Bytes for one member within one tick from which heartbeats get a connection of their own.
+const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// The other members.
 pub(in crate::node) struct Peers {
     cluster_id: u64,
     member_id: u64,
     tls: Option<ClientTls>,
+    timeouts: PeerTimeouts,
     /// Where others reach this member.
     own_url: String,
     links: BTreeMap<u64, Link>,
@@ -87,23 +64,30 @@ pub(in crate::node) struct Peers {
     cluster_version: Arc<AtomicU32>,
 }
 
-/// What stands for the version of a member that is not connected.
-const NO_VERSION: u32 = u32::MAX;
-
 struct Link {
     /// Where the member is reached: at any of these.
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
-    /// What the member said of its version when this one connected, as a number; [`NO_VERSION`] while they are not connected.
-    version: Arc<AtomicU32>,
+    main: Outbox,
+    /// Exists once the main connection has carried bulk data.
+    heartbeats: Option<Outbox>,
+    /// Bytes of entries sent since the last tick.
+    tick_bytes: usize,
+    appends: RepeatedAppends,
     /// When a heartbeat was sent that has not been answered.
     beat: Option<Duration>,
-    mailbox: mpsc::Sender<(Message, Mark)>,
-    channel: Channel,
     /// The snapshot on its way, if one is.
     transfer: Option<JoinHandle<()>>,
     /// Ticks since something came from there.
     silent_ticks: u32,
+}
+
+/// The sending end of one connection. Its task ends when this is dropped.
+struct Outbox {
+    mailbox: mpsc::Sender<(Message, Mark)>,
+    channel: Channel,
+    /// Version that the member reported when this one connected, as a number; [`NO_VERSION`] while they are not connected.
+    version: Arc<AtomicU32>,
 }
 
 impl Peers {
@@ -119,6 +103,7 @@ impl Peers {
             cluster_id: config.cluster_id,
             member_id: config.member_id,
             tls,
+            timeouts: PeerTimeouts::new(config),
             own_url: String::new(),
             links: BTreeMap::new(),
             events,
@@ -166,7 +151,7 @@ impl Peers {
     ) -> Option<Version> {
         let others = members.filter(|id| *id != self.member_id);
         let mut versions = others.map(|id| {
-            let version = self.links.get(&id)?.version.load(Ordering::Relaxed);
+            let version = self.links.get(&id)?.main.version.load(Ordering::Relaxed);
             (version != NO_VERSION).then(|| Version::from_number(version))
         });
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
@@ -186,14 +171,49 @@ impl Peers {
         if self.links.contains_key(&id) {
             return;
         }
-        let options = ChannelOptions {
-            connect_timeout: OPEN_TIMEOUT,
-            keepalive: Some(PEER_KEEPALIVE),
-        };
-        let peer_name = format!("{id:x} ({})", addresses.join(", "));
-        let channel = Channel::to_any(addresses.clone(), options, self.tls.clone());
-        let (mailbox, letters) = mpsc::channel(MAILBOX_MESSAGES_MAX);
         let metrics = self.metrics.peers.meet(id);
+        let link = Link {
+            main: self.spawn_stream(id, &addresses, Lane::Main, &metrics),
+            heartbeats: None,
+            tick_bytes: 0,
+            appends: RepeatedAppends::default(),
+            addresses,
+            metrics,
+            beat: None,
+            transfer: None,
+            // Nothing has come yet.
+            silent_ticks: u32::MAX,
+        };
+        self.links.insert(id, link);
+    }
+
+    /// Counts bytes for the main connection to a member, and opens the one for heartbeats once they are many.
+    fn count_bulk(&mut self, id: u64, bytes: usize) {
+        let Some(link) = self.links.get_mut(&id) else {
+            return;
+        };
+        link.tick_bytes += bytes;
+        let is_shared = planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
+        if link.tick_bytes < BULK_BYTES_PER_TICK || link.heartbeats.is_some() || is_shared {
+            return;
+        }
+        let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
+        let outbox = self.spawn_stream(id, &addresses, Lane::Heartbeat, &metrics);
+        self.links
+            .entry(id)
+            .and_modify(|link| link.heartbeats = Some(outbox));
+    }
+
+    fn spawn_stream(
+        &self,
+        id: u64,
+        addresses: &[String],
+        lane: Lane,
+        metrics: &Arc<PeerMetrics>,
+    ) -> Outbox {
+        let peer_name = format!("{id:x} ({})", addresses.join(", "));
+        let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
+        let (mailbox, letters) = mpsc::channel(MAILBOX_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
         let stream = PeerStream {
             cluster_id: self.cluster_id,
@@ -201,28 +221,28 @@ impl Peers {
             own_url: self.own_url.clone(),
             peer_id: id,
             peer_name,
+            lane,
+            timeouts: self.timeouts,
             channel: channel.clone(),
             letters,
             events: self.events.clone(),
-            metrics: Arc::clone(&metrics),
+            metrics: Arc::clone(metrics),
             stream: mail::Stream::default(),
             version: self.version,
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
         };
         tokio::spawn(stream.run());
-        let link = Link {
-            addresses,
-            metrics,
-            version,
-            beat: None,
+        Outbox {
             mailbox,
             channel,
-            transfer: None,
-            // Nothing has come yet.
-            silent_ticks: SILENT_TICKS_MAX,
-        };
-        self.links.insert(id, link);
+            version,
+        }
+    }
+
+    /// The election timeout in ticks, and at least ten.
+    pub(in crate::node) fn election_ticks(&self) -> u32 {
+        self.timeouts.election_ticks
     }
 
     pub(in crate::node) fn clock(&self) -> &Clock {
@@ -235,6 +255,7 @@ impl Peers {
             return;
         };
         link.silent_ticks = 0;
+        link.appends.received(message);
         if message.get_msg_type() == MessageType::MsgAppend {
             link.metrics.appends_received.add(1);
         }
@@ -250,7 +271,8 @@ impl Peers {
     /// There is no connection to a member: it is away until it is heard again.
     pub(in crate::node) fn lost(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
-            link.silent_ticks = SILENT_TICKS_MAX;
+            link.silent_ticks = u32::MAX;
+            link.appends = RepeatedAppends::default();
             link.beat = None;
         }
     }
@@ -259,20 +281,22 @@ impl Peers {
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
+            link.tick_bytes = 0;
         }
     }
 
     /// Whether a member seems to be away.
     pub(in crate::node) fn is_silent(&self, id: u64) -> bool {
         let link = self.links.get(&id);
-        link.is_none_or(|link| link.silent_ticks >= SILENT_TICKS_MAX)
+        link.is_none_or(|link| link.silent_ticks >= self.timeouts.election_ticks)
     }
 
     /// Sends what can be sent; the members whose messages were lost come back.
     pub(in crate::node) fn send(&mut self, messages: Vec<Message>) -> BTreeSet<u64> {
         let mut unreachable = BTreeSet::new();
-        for message in messages {
+        for mut message in messages {
             let to = message.to;
+            self.count_bulk(to, entry_bytes(&message));
             let Some(link) = self.links.get_mut(&to) else {
                 continue;
             };
@@ -283,6 +307,7 @@ impl Peers {
             if message.get_msg_type() == MessageType::MsgAppend {
                 link.metrics.appends_sent.add(1);
             }
+            link.appends.filter(&mut message);
             let fate = mail::fate(self.member_id, to);
             let mark = mail::sent(fate, || letter(&message));
             match fate {
@@ -294,7 +319,7 @@ impl Peers {
                 }
                 Fate::Twice(pause) => link.send_later(message.clone(), mark, pause),
             }
-            if link.mailbox.try_send((message, mark)).is_err() {
+            if link.mailbox(&message).try_send((message, mark)).is_err() {
                 unreachable.insert(to);
                 link.metrics.lost.add(1);
                 self.metrics.lost_heartbeats.add(is_heartbeat.into());
@@ -307,6 +332,7 @@ impl Peers {
     /// [`Event::SnapshotSent`] follows; false if there is no such member.
     pub(in crate::node) fn send_snapshot(&mut self, message: &Message, offer: Arc<Offer>) -> bool {
         let to = message.to;
+        self.count_bulk(to, BULK_BYTES_PER_TICK);
         let Some(link) = self.links.get_mut(&to) else {
             return false;
         };
@@ -315,7 +341,7 @@ impl Peers {
         let transfer = Transfer {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
-            channel: link.channel.clone(),
+            channel: link.main.channel.clone(),
             message: encode(message),
             offer,
             metrics: Arc::clone(&link.metrics),
@@ -342,10 +368,11 @@ impl Peers {
 
     /// Hands proposals to `leader`, to be accepted in `term` only. An [`Event::Refused`] follows for each that certainly
     /// was not; anything else, a lost answer included, shows in the log.
-    pub(in crate::node) fn forward(&self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
+    pub(in crate::node) fn forward(&mut self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
         let mut batch = Vec::new();
         let mut bytes = 0;
         for proposal in proposals {
+            self.count_bulk(leader, proposal.entry.len());
             bytes += proposal.entry.len();
             if bytes > FRAME_BYTES_SOFT_MAX && !batch.is_empty() {
                 self.forward_together(leader, term, std::mem::take(&mut batch));
@@ -363,7 +390,7 @@ impl Peers {
         let Some(link) = self.links.get(&leader) else {
             return;
         };
-        let mut client = PeerClient::new(link.channel.clone());
+        let mut client = PeerClient::new(link.main.channel.clone());
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
         let fate = mail::fate(self.member_id, leader);
@@ -423,9 +450,19 @@ impl Peers {
 }
 
 impl Link {
+    /// The mailbox for `message`. The main one takes everything while there is no other connection.
+    fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, Mark)> {
+        let is_usable = |outbox: &&Outbox| {
+            Lane::of_message(message) == Lane::Heartbeat
+                && outbox.version.load(Ordering::Relaxed) != NO_VERSION
+        };
+        let heartbeats = self.heartbeats.as_ref().filter(is_usable);
+        &heartbeats.unwrap_or(&self.main).mailbox
+    }
+
     /// Sends a message after others that come meanwhile. Only simulations do that.
     fn send_later(&self, message: Message, mark: Mark, pause: Duration) {
-        let mailbox = self.mailbox.clone();
+        let mailbox = self.mailbox(&message).clone();
         tokio::spawn(async move {
             tokio::time::sleep(pause).await;
             // What does not fit is lost, as always.
@@ -444,152 +481,4 @@ impl Drop for Link {
     fn drop(&mut self) {
         self.end_transfer();
     }
-}
-
-struct PeerStream {
-    cluster_id: u64,
-    member_id: u64,
-    /// Where the other one reaches this member, should it not know.
-    own_url: String,
-    peer_id: u64,
-    peer_name: String,
-    channel: Channel,
-    letters: mpsc::Receiver<(Message, Mark)>,
-    events: mpsc::Sender<Event>,
-    metrics: Arc<PeerMetrics>,
-    stream: mail::Stream,
-    version: Version,
-    peer_version: Arc<AtomicU32>,
-    cluster_version: Arc<AtomicU32>,
-}
-
-impl PeerStream {
-    async fn run(mut self) {
-        let mut trouble = Trouble::default();
-        loop {
-            match self.open().await {
-                Ok((frames, answers)) => {
-                    self.stream = mail::Stream::open(self.member_id, self.peer_id);
-                    trouble.connected(&self.peer_name);
-                    self.metrics.set_connected(true);
-                    let ended = self.pump(frames, answers).await;
-                    self.peer_version.store(NO_VERSION, Ordering::Relaxed);
-                    self.metrics.set_connected(false);
-                    match ended {
-                        Some(Some(reason)) if reason.message() == REMOVED => {
-                            // Fails only when the member has stopped.
-                            let _ = self.events.send(Event::Removed).await;
-                            return;
-                        }
-                        Some(end) => trouble.ended(&self.peer_name, end.as_ref()),
-                        None => return,
-                    }
-                }
-                Err(reason) => trouble.away(&self.peer_name, reason),
-            }
-            // Raft stops streaming to a member it cannot reach, and probes it instead.
-            if self
-                .events
-                .send(Event::Unreachable(self.peer_id))
-                .await
-                .is_err()
-            {
-                return;
-            }
-            let jitter = random_u64() % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
-            tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
-            // What waited is stale by now: raft sends again what still matters.
-            loop {
-                match self.letters.try_recv() {
-                    Ok(_) => self.metrics.lost.add(1),
-                    Err(TryRecvError::Empty) => break,
-                    Err(TryRecvError::Disconnected) => return,
-                }
-            }
-        }
-    }
-
-    /// A stream to the peer, or why there is none.
-    async fn open(&self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
-        let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
-        let mut client = PeerClient::new(self.channel.clone());
-        let mut request = Request::new(ReceiverStream::new(outgoing));
-        handshake::introduce(self.version, request.metadata_mut());
-        let opening = client.raft(request);
-        match tokio::time::timeout(OPEN_TIMEOUT, opening).await {
-            Ok(Ok(response)) => {
-                let version = handshake::version_of(response.metadata());
-                let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
-                handshake::admit(version, cluster).map_err(|refusal| cause(&refusal))?;
-                self.peer_version.store(version.number(), Ordering::Relaxed);
-                Ok((frames, response.into_inner()))
-            }
-            Ok(Err(status)) => {
-                if let Some(cluster) = handshake::too_high(self.version, &status) {
-                    // Fails only when the member has stopped.
-                    let _ = self.events.send(Event::Outdated(cluster)).await;
-                }
-                Err(cause(&status))
-            }
-            Err(_) => Err("no answer in time".to_owned()),
-        }
-    }
-
-    /// Sends until the stream ends, and gives the reason if there is one; `None` if nobody sends any more.
-    async fn pump(
-        &mut self,
-        frames: mpsc::Sender<RaftFrame>,
-        mut answers: Streaming<RaftFrame>,
-    ) -> Option<Option<Status>> {
-        loop {
-            let first = tokio::select! {
-                biased;
-                // The answer stream carries nothing: whatever comes is its end.
-                end = answers.message() => return Some(end.err()),
-                first = self.letters.recv() => first?,
-            };
-            let frame = self.frame(first);
-            let messages = frame.messages.len();
-            let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
-            let end = tokio::select! {
-                biased;
-                end = answers.message() => Some(end.err()),
-                sent = frames.send(frame) => sent.is_err().then_some(None),
-            };
-            if end.is_some() {
-                self.metrics.lost.add(messages as u64);
-                return end;
-            }
-            self.metrics.sent.add(bytes as u64);
-        }
-    }
-
-    /// One frame of all that waits, within the limits.
-    fn frame(&mut self, (first, mark): (Message, Mark)) -> RaftFrame {
-        self.stream.put(mark);
-        let mut messages = vec![encode(&first)];
-        let mut bytes = messages[0].len();
-        while messages.len() < FRAME_MESSAGES_MAX
-            && bytes < FRAME_BYTES_SOFT_MAX
-            && let Ok((next, mark)) = self.letters.try_recv()
-        {
-            self.stream.put(mark);
-            let message = encode(&next);
-            bytes += message.len();
-            messages.push(message);
-        }
-        RaftFrame {
-            cluster_id: self.cluster_id,
-            messages,
-            sender: self.member_id,
-            sender_url: self.own_url.clone(),
-        }
-    }
-}
-
-fn encode(message: &Message) -> Bytes {
-    message
-        .write_to_bytes()
-        .expect("a message is smaller than protobuf's 2 GiB, and a Vec takes it all")
-        .into()
 }

@@ -1,6 +1,8 @@
 //! What other members ask of this one. Members of a cluster trust each other, but not the bytes that come in: whatever
 //! cannot be decoded, or is not meant for this member, ends here.
 
+use super::lane::Lane;
+use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::mail::{self, Call};
 use crate::metrics::MemberMetrics;
@@ -15,7 +17,7 @@ use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
-use crate::platform::Watched;
+use crate::platform::{Sleep, Watched};
 use crate::state::Version;
 use crate::wire::{entry, shown_member};
 use bytes::Bytes;
@@ -59,6 +61,7 @@ struct Member {
     events: mpsc::Sender<Event>,
     metrics: Arc<MemberMetrics>,
     version: Version,
+    timeouts: PeerTimeouts,
 }
 
 impl PeerService {
@@ -77,6 +80,7 @@ impl PeerService {
                 events,
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
+                timeouts: PeerTimeouts::new(config),
             }),
         }
     }
@@ -97,11 +101,17 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
+        let lane = Lane::of_stream(request.metadata());
         let mut frames = request.into_inner();
-        // Nothing is ever answered but the reason for the end; dropping the sender ends the answer stream.
+        // Dropping the sender ends the answer stream.
         let (answer, answers) = mpsc::channel(1);
         tokio::spawn(async move {
-            if let Err(reason) = member.receive(&mut frames).await {
+            let ended = tokio::select! {
+                biased;
+                ended = member.receive(&mut frames, lane.unwrap_or(Lane::Main)) => ended,
+                () = member.signal_progress(&answer), if lane.is_some() => Ok(()),
+            };
+            if let Err(reason) = ended {
                 let _ = answer.send(Err(reason)).await;
             }
         });
@@ -263,8 +273,20 @@ impl Member {
         }
     }
 
+    /// Sends empty frames until the sender of a stream has gone. Its pings wait behind its own data, so during a long transfer it
+    /// would receive nothing else.
+    async fn signal_progress(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
+        while !answer.is_closed() {
+            Sleep::new(self.timeouts.progress_interval()).await;
+            // If the last frame is still queued, that one serves the purpose.
+            let _ = answer.try_send(Ok(RaftFrame::default()));
+        }
+        // Frames that have arrived may still be unread.
+        std::future::pending().await
+    }
+
     /// Takes frames until the sender ends the stream.
-    async fn receive(&self, frames: &mut Streaming<RaftFrame>) -> Result<(), Status> {
+    async fn receive(&self, frames: &mut Streaming<RaftFrame>, lane: Lane) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
             self.check_cluster(frame.cluster_id)?;
@@ -282,7 +304,9 @@ impl Member {
             }
             let taken = self.events.try_send(Event::Messages(messages));
             stream
-                .get_or_insert_with(|| mail::Stream::newest(frame.sender, self.member_id))
+                .get_or_insert_with(|| {
+                    mail::Stream::newest(frame.sender, self.member_id, lane as u8)
+                })
                 .take(frame.messages.len(), taken.is_ok());
             if let Err(mpsc::error::TrySendError::Closed(_)) = taken {
                 return Err(Status::unavailable("the member is stopping"));

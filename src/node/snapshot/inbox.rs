@@ -9,7 +9,7 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Ticks after which what has been staged is given up, if no part has come meanwhile.
+/// Ticks after which what has been staged is given up, if no part has come meanwhile and its sender does not lead.
 const IDLE_TICKS_MAX: u32 = 100;
 
 /// What this member is when a part comes.
@@ -230,6 +230,17 @@ impl Inbox {
         match self.staged.take() {
             Some(_) => change(storage, |tables| tables.clear_staging()),
             None => Ok(()),
+        }
+    }
+
+    /// Keeps the snapshot from `leader`, however long its next part takes: a leader goes on until this member has caught up.
+    pub(in crate::node) fn keep_from(&mut self, leader: u64) {
+        if let Some(staged) = self
+            .staged
+            .as_mut()
+            .filter(|staged| staged.sender == leader)
+        {
+            staged.idle_ticks = 0;
         }
     }
 

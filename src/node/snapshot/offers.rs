@@ -9,8 +9,8 @@ use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Ticks that an offer is held while nothing is sent of it. It pins whatever the store has replaced since.
-const IDLE_TICKS_MAX: u32 = 100;
+/// Election timeouts that an offer is held while nothing is sent of it. It pins whatever the store has replaced since.
+const IDLE_ELECTIONS_MAX: u32 = 10;
 
 /// One snapshot, and what is known of its parts.
 pub(in crate::node) struct Offer {
@@ -174,13 +174,13 @@ impl Offers {
     }
 
     /// A tick: lets go of what nobody has come back for.
-    pub(in crate::node) fn tick(&mut self) {
+    pub(in crate::node) fn tick(&mut self, election_ticks: u32) {
         self.held.retain(|_, held| {
             held.idle_ticks += 1;
             if held.sending {
                 held.idle_ticks = 0;
             }
-            held.idle_ticks < IDLE_TICKS_MAX
+            held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTIONS_MAX)
         });
     }
 

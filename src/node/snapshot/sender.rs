@@ -11,10 +11,6 @@ use crate::window::{self, Window};
 use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// How long one part may take. A slower network cannot carry a snapshot.
-const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often in a row a receiver may want something else than what comes after what it got.
 const REPEATS_MAX: u32 = 8;
@@ -94,10 +90,9 @@ impl Transfer {
 
     async fn call(&self, part: pb::SnapshotPart) -> Result<pb::SnapshotProgress, TransferError> {
         let bytes = part.encoded_len() as u64;
-        let mut request = tonic::Request::new(part);
-        request.set_timeout(PART_TIMEOUT);
+        // A part has no deadline: the connection fails if nothing moves on it.
         let mut client = PeerClient::new(self.channel.clone());
-        let progress = client.snapshot(request).await?.into_inner();
+        let progress = client.snapshot(part).await?.into_inner();
         self.metrics.sent.add(bytes);
         Ok(progress)
     }

@@ -338,14 +338,14 @@ fn what_nobody_continues_is_given_up_on_both_sides() {
     pair.take(announcement);
     pair.take(part(&offer, 1));
     for _ in 0..150 {
-        pair.offers.tick();
+        pair.offers.tick(10);
         pair.inbox.tick(STANDING, &pair.to).unwrap();
     }
     assert!(pair.offers.lowest_index().is_some(), "it is being sent");
     assert!(pair.take(part(&offer, 2)).progress.refused);
     pair.offers.ended(RECEIVER, offer.id, false);
     for _ in 0..150 {
-        pair.offers.tick();
+        pair.offers.tick(10);
     }
     assert_eq!(pair.offers.lowest_index(), None);
 }

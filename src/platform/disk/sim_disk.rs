@@ -84,6 +84,8 @@ pub(super) struct State {
     /// Operations left until the power fails.
     fuse: Option<u64>,
     latency: Range<Duration>,
+    /// What `latency` is without a fault.
+    base_latency: Range<Duration>,
     latency_chance: Seeded,
     crash_chance: Seeded,
     counters: DiskCounters,
@@ -119,6 +121,7 @@ impl SimDisk {
             opened: None,
             fuse: None,
             latency: LATENCY,
+            base_latency: LATENCY,
             latency_chance: Seeded::new(seeds.next()),
             crash_chance: Seeded::new(seeds.next()),
             counters: DiskCounters::default(),
@@ -142,7 +145,14 @@ impl SimDisk {
 
     /// Barriers take as long again as they did at first.
     pub fn reset_latency(&self) {
-        self.set_latency(LATENCY);
+        let mut state = self.state();
+        state.latency = state.base_latency.clone();
+    }
+
+    /// Sets how long a sync takes from now on, and again after [`SimDisk::reset_latency`].
+    pub fn set_base_latency(&self, latency: Range<Duration>) {
+        self.state().base_latency = latency;
+        self.reset_latency();
     }
 
     /// Cuts the power after so many more operations (reads, writes, syncs and the like): a crash inside a commit.

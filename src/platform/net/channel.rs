@@ -31,6 +31,8 @@ struct Shared {
     /// Where the server is reached: at any of these, of which there is at least one.
     addresses: Vec<String>,
     options: ChannelOptions,
+    /// Whether any received byte counts as the answer to a ping.
+    counts_progress: bool,
     tls: Option<ClientTls>,
     /// Held while connecting, so that many waiting calls make one connection.
     dialing: tokio::sync::Mutex<()>,
@@ -85,10 +87,21 @@ impl Channel {
         options: ChannelOptions,
         tls: Option<ClientTls>,
     ) -> Channel {
+        Channel::with_progress(addresses, options, false, tls)
+    }
+
+    /// As [`Channel::to_any`]. With `counts_progress`, keepalive closes a connection only if no byte at all arrives in time.
+    pub(crate) fn with_progress(
+        addresses: Vec<String>,
+        options: ChannelOptions,
+        counts_progress: bool,
+        tls: Option<ClientTls>,
+    ) -> Channel {
         assert!(!addresses.is_empty(), "a server is reached somewhere");
         Channel(Arc::new(Shared {
             addresses,
             options,
+            counts_progress,
             tls,
             dialing: tokio::sync::Mutex::default(),
             state: Mutex::default(),
@@ -183,7 +196,9 @@ impl Shared {
 
     async fn dialed(&self) -> Result<Connection, Status> {
         let dials = self.addresses.iter();
-        let dials = dials.map(|address| Box::pin(dial(address, self.options, self.tls.as_ref())));
+        let tls = self.tls.as_ref();
+        let dials =
+            dials.map(|address| Box::pin(dial(address, self.options, self.counts_progress, tls)));
         Ok(select_ok(dials).await?.0)
     }
 

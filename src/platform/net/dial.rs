@@ -1,7 +1,9 @@
 //! Opens one HTTP/2 client connection.
 
+use super::idle_timeout::IdleTimeout;
 use super::severable::{Knife, Severable};
 use super::{ClientTls, Executor, Io, Keepalive, MAX_CONCURRENT_STREAMS, Timer};
+use crate::platform::cost::socket;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
@@ -45,6 +47,7 @@ pub(super) struct Connection {
 pub(super) async fn dial(
     address: &str,
     options: ChannelOptions,
+    counts_progress: bool,
     tls: Option<&ClientTls>,
 ) -> Result<Connection, Status> {
     let connect = async {
@@ -56,13 +59,14 @@ pub(super) async fn dial(
         let stream = connect
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
-        let (io, knife) = Severable::new(Io::new(stream));
+        let (io, pings) = IdleTimeout::new(socket(stream), options.keepalive, counts_progress);
+        let (io, knife) = Severable::new(Io::new(io));
         let sender = match tls {
-            None => handshake(io, options.keepalive).await?,
+            None => handshake(io, pings).await?,
             Some(tls) => {
                 let io = tls.connect(address, io).await;
                 let failed = |error| Status::unavailable(format!("TLS with {address}: {error}"));
-                handshake(io.map_err(failed)?, options.keepalive).await?
+                handshake(io.map_err(failed)?, pings).await?
             }
         };
         Ok(Connection { sender, knife })

@@ -4,6 +4,7 @@ mod channel;
 mod deadline;
 mod dial;
 mod first_bytes;
+mod idle_timeout;
 mod io;
 mod keepalive;
 mod listener;

@@ -3,9 +3,11 @@
 //! What a connection speaks, its first bytes tell: HTTP/2, and HTTP/1.1 where [`ServeOptions::http1`] has an answer to it.
 
 use super::first_bytes::{FirstBytes, Protocol};
+use super::idle_timeout::IdleTimeout;
 use super::runtime::Coalescing;
 use super::tls::common_name;
 use super::{Io, Keepalive, Listener, ServerTls, Timer};
+use crate::platform::cost::{Socket, socket};
 use crate::platform::traffic::{Counted, Traffic};
 use crate::platform::{Setter, Watched, watched};
 use hyper::server::conn::{http1, http2};
@@ -27,7 +29,7 @@ pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 /// How long open calls may take to end after a stop, before their connections are closed.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a client may take to tell what it speaks.
+/// Default of [`ServeOptions::handshake_timeout`].
 const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(5);
 
 /// How long the headers of a request over HTTP/1.1 may take, the silence before them included. More than the minute that often
@@ -49,6 +51,12 @@ pub struct ServeOptions {
     pub calls_max: u32,
     /// Pings to clients; `None` sends none, and a client that vanished silently is never noticed.
     pub keepalive: Option<Keepalive>,
+    /// Whether any received byte counts as the answer to a ping, which may wait behind data on a slow link.
+    pub counts_progress: bool,
+    /// Time limit for the TLS handshake, and again for the first bytes after it. Default 5 s.
+    pub handshake_timeout: Duration,
+    /// HTTP/2 flow-control window of one call, bytes. Default 1 MiB; a connection has four times as much.
+    pub window_bytes: u32,
     /// Largest HTTP/2 frame accepted, 16 384 (default) to 16 777 215 bytes.
     pub max_frame_bytes: u32,
     /// What answers requests over HTTP/1.1; `None` closes connections that bring them.
@@ -63,6 +71,9 @@ impl Default for ServeOptions {
             tls: None,
             calls_max: MAX_CONCURRENT_STREAMS,
             keepalive: None,
+            counts_progress: false,
+            handshake_timeout: FIRST_BYTES_LIMIT,
+            window_bytes: WINDOW_BYTES,
             max_frame_bytes: 16_384,
             http1: None,
             traffic: Arc::default(),
@@ -183,9 +194,12 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_stream(
     stream: TcpStream,
     app: axum::Router,
-    options: ServeOptions,
+    mut options: ServeOptions,
     drain: Watched<bool>,
 ) -> Result<(), ConnectionError> {
+    let (stream, pings) =
+        IdleTimeout::new(socket(stream), options.keepalive, options.counts_progress);
+    options.keepalive = pings;
     let stream = Io::new(Counted::new(stream, Arc::clone(&options.traffic)));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
@@ -195,13 +209,13 @@ async fn serve_stream(
 }
 
 async fn serve_secured(
-    stream: Io<Counted<TcpStream>>,
+    stream: Io<Counted<IdleTimeout<Socket>>>,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
     drain: Watched<bool>,
 ) -> Result<(), ConnectionError> {
-    let handshake = tokio::time::timeout(FIRST_BYTES_LIMIT, tls.accept(stream)).await;
+    let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream)).await;
     let stream = handshake.map_err(|_| ConnectionError::Silence)??;
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
@@ -227,9 +241,12 @@ enum ConnectionError {
     Http(#[from] hyper::Error),
 }
 
-/// What a client may send on one connection before it is read, bytes. h2 also derives from it how many small messages may wait:
-/// some 8,000, so that a client can renew thousands of leases in one go.
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// Default of [`ServeOptions::window_bytes`].
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// Size of a connection's window, in windows of one call. h2 also derives from it how many small messages may wait: some 8,000 by
+/// default, so that a client can renew thousands of leases in one go.
+const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -239,7 +256,7 @@ async fn serve_connection(
 ) -> Result<(), ConnectionError> {
     let begun = tokio::select! {
         biased;
-        begun = FirstBytes::of(stream, FIRST_BYTES_LIMIT) => begun,
+        begun = FirstBytes::of(stream, options.handshake_timeout) => begun,
         // Who has said nothing yet waits for nothing.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
@@ -277,7 +294,8 @@ fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder
         .timer(Timer)
         .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .initial_stream_window_size(options.window_bytes)
+        .initial_connection_window_size(options.window_bytes.saturating_mul(WINDOWS_PER_CONNECTION))
         .max_frame_size(options.max_frame_bytes);
     if let Some(Keepalive { interval, timeout }) = options.keepalive {
         builder

@@ -1,10 +1,11 @@
-//! Compaction: revisions below one are forgotten, for reads at once and in the store with the same transaction
-//! (`server/storage/mvcc/kvstore_compaction.go` does the second part later, in steps).
+//! The log entry of a compaction: revisions below one can no longer be read. The versions that this makes obsolete stay in the index
+//! and the store until a [`Sweep`](super::Sweep) removes them.
 
 use super::super::effects::Effects;
 use super::super::outcome::{ApplyError, Write};
 use super::super::version::Version;
 use super::index::KvIndex;
+use crate::planted::{Bug, planted};
 
 /// Makes `revision` the oldest that can be read. Revision 0 is below every other, so compacting there takes nothing
 /// away, and works once, as in etcd.
@@ -24,6 +25,11 @@ pub(in crate::state) fn compact(
     if revision > index.revision {
         return Err(ApplyError::FutureRevision);
     }
+    if cluster >= Version::V0_4 && !planted(Bug::CompactionInOneStep) {
+        index.compact_revision = revision;
+        return Ok(());
+    }
+    // Older members remove everything with the entry, and the digest covers what they remove.
     // A watch may start at `revision`, and must get its deletions. Older members remove them, and all must remove the same.
     let last = if cluster >= Version::V0_3 {
         revision - 1
@@ -60,7 +66,9 @@ mod tests {
 
     #[test]
     fn a_deletion_at_the_compacted_revision_stays_until_the_next_compaction() {
-        assert_eq!(left(Version::CURRENT), [vec![3], vec![]]);
+        for cluster in [Version::V0_3, Version::CURRENT] {
+            assert_eq!(left(cluster), [vec![3], vec![]]);
+        }
     }
 
     #[test]

@@ -41,11 +41,13 @@ pub(in crate::state) struct KvIndex {
     /// Live leases, with the keys attached to them.
     pub(in crate::state) leases: Leases,
     /// The newest version of every key, tombstones too.
-    newest: Tree,
+    pub(super) newest: Tree,
     /// All older ones, by the key's id.
-    older: OrdMap<(u64, KvRevision), Superseded>,
+    pub(super) older: OrdMap<(u64, KvRevision), Superseded>,
     /// Ids that keys have been given.
     ids: u64,
+    /// Number of obsolete tombstones that have moved to `older` because their key was created again.
+    pub(super) moved_tombstones: u64,
 }
 
 /// Ids say nothing about the state: they depend on when a member started.
@@ -73,6 +75,7 @@ impl KvIndex {
             newest: Tree::default(),
             older: OrdMap::new(),
             ids: 0,
+            moved_tombstones: 0,
         };
         // Sorted, the keys fill one leaf after the other. The sort is stable, so the versions of a key stay in order.
         let mut sorted: Vec<_> = records
@@ -107,13 +110,18 @@ impl KvIndex {
         self.newest.live()
     }
 
-    /// The records in order of revision, without values.
+    /// The records in order of revision, without values. Obsolete ones are left out, so that the result does not depend on how far
+    /// this member has come with removing them.
     pub(in crate::state) fn records(&self) -> BTreeMap<KvRevision, KvRecord> {
         let mut records = BTreeMap::new();
+        let compacted = self.compact_revision;
         self.newest.visit_all(|key, latest| {
-            records.insert(latest.at, latest.version.record(key));
+            if !latest.is_obsolete(compacted) {
+                records.insert(latest.at, latest.version.record(key));
+            }
             if !self.older.is_empty() {
                 let versions = self.older.range(versions_until(latest.id, i64::MAX));
+                let versions = versions.filter(|((_, at), old)| !old.is_obsolete(*at, compacted));
                 let versions = versions.map(|((_, at), old)| (*at, old.version.record(key)));
                 records.extend(versions);
             }
@@ -133,6 +141,8 @@ impl KvIndex {
         }) = previous
         {
             let until = at.main;
+            self.moved_tombstones +=
+                u64::from(version.tombstone && old.main < self.compact_revision);
             self.older.insert((id, old), Superseded { version, until });
         } else {
             self.ids += 1;

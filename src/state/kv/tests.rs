@@ -1,7 +1,7 @@
 //! The index beside a list of all versions in which everything is looked for one by one.
 
-use super::KvIndex;
 use super::index::ReadAt;
+use super::{KvIndex, Sweep};
 use crate::state::command::RawRange;
 use crate::state::lease::Leases;
 use crate::state::record::{KvRecord, KvRevision};
@@ -153,6 +153,60 @@ fn it_agrees_with_a_list_of_all_versions() {
         assert_eq!(model.index.records().len(), model.versions.len());
         model.restart();
     }
+}
+
+#[test]
+fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
+    const BUDGET: usize = 40;
+    let mut model = Model::new(1);
+    let write = |model: &mut Model, count| {
+        for _ in 0..count {
+            let tombstone = model.random.random_bool(0.5);
+            model.write(tombstone);
+        }
+    };
+    for restart_at in [None, Some(30), Some(100), None] {
+        write(&mut model, 6_000);
+        let revision = model.index.revision - 500;
+        model.index.compact_revision = revision;
+        let mut sweep = Sweep::new(&model.index);
+        let mut steps = 0;
+        while !sweep.is_done() {
+            let removed = sweep.step(&mut model.index, &mut BUDGET.clone());
+            assert!(removed.len() <= BUDGET);
+            for at in removed {
+                assert!(model.versions.remove(&at).is_some());
+            }
+            write(&mut model, 3);
+            steps += 1;
+            if steps % 50 == 0 {
+                model.compare();
+            }
+            if restart_at == Some(steps) {
+                model.restart();
+                sweep = Sweep::new(&model.index);
+            }
+        }
+        assert_eq!(model.index.records(), model.versions);
+        let missed = model.index.clone().forget_before(revision, revision - 1);
+        assert_eq!(missed, []);
+    }
+}
+
+#[test]
+fn a_sweep_leaves_what_a_compaction_in_one_step_leaves() {
+    let mut model = Model::new(2);
+    for number in 0..10_000 {
+        model.write(number % 3 == 0);
+    }
+    let mut at_once = model.index.clone();
+    let expected = at_once.forget_before(9_000, 8_999);
+    model.index.compact_revision = 9_000;
+    assert!(model.index == at_once, "equal before the sweep");
+    let mut removed = Sweep::new(&model.index).step(&mut model.index, &mut usize::MAX.clone());
+    removed.sort_unstable();
+    assert_eq!(removed, expected);
+    assert!(model.index == at_once, "equal after the sweep");
 }
 
 #[test]

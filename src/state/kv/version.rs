@@ -1,6 +1,7 @@
 //! What is known of a version of a key, but for the key and the value.
 
 use super::super::record::{KvRecord, KvRevision};
+use crate::planted::{Bug, planted};
 
 /// One live version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,10 +72,25 @@ pub(super) struct Latest {
     pub(super) version: Version,
 }
 
+impl Latest {
+    /// Whether no read and no watch can see it after a compaction to revision `compacted`.
+    pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
+        self.version.tombstone && self.at.main < compacted
+    }
+}
+
 /// A version that another has taken the place of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superseded {
     pub(super) version: Version,
     /// Revision of the next version.
     pub(super) until: i64,
+}
+
+impl Superseded {
+    /// Whether no read and no watch can see it, written `at`, after a compaction to revision `compacted`.
+    pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {
+        let replaced = compacted + i64::from(planted(Bug::CompactionTooFar));
+        at.main < compacted && (self.until <= replaced || self.version.tombstone)
+    }
 }

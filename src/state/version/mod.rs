@@ -21,8 +21,11 @@ impl Version {
     /// From this one on, a compaction keeps all changes of the compacted revision itself.
     pub const V0_3: Version = Version::new(0, 3);
 
+    /// From this one on, the entry of a compaction only hides old versions, and each member removes them in the background.
+    pub const V0_4: Version = Version::new(0, 4);
+
     /// What this build understands.
-    pub const CURRENT: Version = Version::V0_3;
+    pub const CURRENT: Version = Version::V0_4;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }

@@ -3,6 +3,7 @@
 //! removed, since nobody knows any more what it was to become.
 
 use super::{Portable, Row, RowTable};
+use crate::planted::{Bug, planted};
 use crate::state::{Image, Meta};
 use crate::storage::blobs::{BLOB_BYTES_MIN, split};
 use crate::storage::guarded::Guarded;
@@ -67,7 +68,9 @@ impl Tables<'_> {
     /// # Errors
     /// [`StorageError::Failed`] when the disk fails.
     pub(crate) fn begin_staging(&mut self) -> Result<(), StorageError> {
-        self.clear_staging()?;
+        if !planted(Bug::SnapshotStagingKept) {
+            self.clear_staging()?;
+        }
         // A table exists once it has been opened for writing, and the install needs them all.
         self.health.guard(|| {
             drop(Guarded::new(self.transaction.open_table(STATE_STAGED)?));

@@ -96,6 +96,21 @@ impl Storage {
         self.begin(Durability::Deferred)?.commit().map(drop)
     }
 
+    /// For a planted bug: syncs the applied index with the revision of the last transaction, and leaves the writes since then waiting.
+    pub(crate) fn sync_without_writes(&self) -> Result<u64, StorageError> {
+        let mut ahead = self.shared.ahead();
+        let (writes, state) = (std::mem::take(&mut ahead.writes), ahead.state);
+        let first = ahead.versions.get_min().map(|(at, _)| at.main);
+        if let (Some(meta), Some(first)) = (&mut ahead.state, first) {
+            meta.kv_revision = first - 1;
+        }
+        drop(ahead);
+        let number = self.begin(Durability::Synced)?.commit()?;
+        self.wrote(&writes);
+        self.shared.ahead().state = state;
+        Ok(number)
+    }
+
     /// Values as of now.
     ///
     /// # Errors

@@ -8,6 +8,7 @@
 mod admin_calls;
 mod cast;
 mod clients;
+mod costs;
 mod data_calls;
 mod encounters;
 mod faults;
@@ -61,6 +62,7 @@ enum Part {
     V2 = 22,
     Corners = 23,
     Focus = 24,
+    Costs = 40,
 }
 
 fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
@@ -69,6 +71,18 @@ fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
 
 /// The plan of `seed`; it passes [`Plan::check`].
 pub fn plan(profile: Profile, seed: u64) -> Plan {
+    let rng = &mut generator(profile, seed, Part::Costs);
+    if costs::is_topic(profile, rng) {
+        let frame = empty(profile, seed, Cluster::default(), Network::default());
+        let liveness = Some(liveness());
+        return costs::plan(Plan { liveness, ..frame }, rng);
+    }
+    let mut plan = plan_without_costs(profile, seed);
+    costs::add_moderate(&mut plan, rng);
+    plan
+}
+
+fn plan_without_costs(profile: Profile, seed: u64) -> Plan {
     if profile == Profile::V2 {
         return v2_plan(seed);
     }

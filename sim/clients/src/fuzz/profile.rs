@@ -58,6 +58,12 @@ impl Profile {
             | Bug::JournalReplayMissesLast
             | Bug::JournalTornTailKept
             | Bug::RefusedChangeReachesRaft
+            | Bug::FixedPeerTimeouts
+            | Bug::HeartbeatsBehindAppends
+            | Bug::CompactionInOneStep
+            | Bug::DefragmentStoresIndexOnly
+            | Bug::RevisionFromLiveVersions
+            | Bug::SnapshotStagingKept
             | Bug::TokenKeeperLockCycle => Profile::Disk,
             // Those are about what signed tokens say.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {

@@ -97,6 +97,7 @@ pub(super) fn network(rng: &mut Rng) -> Network {
     Network {
         latency_ms: Span { low: 1, high },
         loss,
+        bandwidth_kbit: None,
     }
 }
 

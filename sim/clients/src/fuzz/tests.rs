@@ -102,3 +102,20 @@ fn kind(kind: &FaultKind) -> String {
     let table = toml::Table::try_from(kind).unwrap();
     table["kind"].as_str().unwrap().to_owned()
 }
+
+#[test]
+fn plans_about_costs_are_healthy_unless_they_have_faults() {
+    let is_about_costs = |seed: &u64| {
+        let rng = &mut generator(Profile::Default, *seed, Part::Costs);
+        costs::is_topic(Profile::Default, rng)
+    };
+    let seeds = SEEDS.filter(is_about_costs);
+    let plans = seeds.map(|seed| plan(Profile::Default, seed));
+    let plans: Vec<Plan> = plans.filter(|plan| plan.faults.is_empty()).collect();
+    assert!(plans.len() > 30, "{}", plans.len());
+    for mut plan in plans {
+        assert!(plan.is_healthy(), "{}", plan.why);
+        plan.cluster.election_ms = plan.suitable_election_ms() - 1;
+        assert!(!plan.is_healthy(), "{}", plan.why);
+    }
+}

@@ -6,6 +6,7 @@
 //! Nothing here runs anything.
 
 mod check;
+mod cost;
 mod fault;
 mod nearest;
 mod read;
@@ -16,6 +17,7 @@ mod step;
 mod write;
 
 pub use check::{MEMBERS_MAX, PlanError};
+pub use cost::Work;
 pub use fault::{Direction, DiskOperation, Fault, FaultKind, FaultTime, MessageFates};
 pub use nearest::{bug_names, no_such_bug};
 pub use read::{ReadError, read};
@@ -108,6 +110,12 @@ pub struct Cluster {
     pub heartbeat_ms: u64,
     /// How long a follower waits for a leader, milliseconds; at least five heartbeats.
     pub election_ms: u64,
+    /// Duration of every sync of every disk, milliseconds; 0.5 to 4.5 if not given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_ms: Option<Span>,
+    /// CPU time for each row that a member applies, compacts or defragments, microseconds. The seed picks one value for each member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row_us: Option<Span>,
     /// How much faster (or slower, below 0) than true time each member's clock runs, millionths, in order of members;
     /// those that are not named run true.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -161,6 +169,8 @@ impl Default for Cluster {
             spares: 0,
             heartbeat_ms: 100,
             election_ms: 1_000,
+            sync_ms: None,
+            row_us: None,
             drift_ppm: Vec::new(),
             versions: Vec::new(),
             snapshot_count: SNAPSHOT_COUNT,
@@ -260,6 +270,9 @@ pub struct Network {
     pub latency_ms: Span,
     /// Share of messages lost, 0 to below 1. Inside a connection a loss is a delay, as with TCP.
     pub loss: f64,
+    /// Bandwidth from each member to each other one, kilobits a second; unlimited if not given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bandwidth_kbit: Option<u64>,
 }
 
 impl Default for Network {
@@ -267,6 +280,7 @@ impl Default for Network {
         Network {
             latency_ms: Span { low: 1, high: 10 },
             loss: 0.0,
+            bandwidth_kbit: None,
         }
     }
 }

@@ -1,19 +1,22 @@
 //! The servers of a run: one simulated machine for each member, with a disk and a clock that outlive its reboots, and one
 //! machine for all clients. Everything that a fault can do to them is a method here.
 
+mod costs;
 mod disks;
 
 use crate::run::credentials::{signed_tokens, tls};
 use crate::run::recorder::{Hindrance, Recorder, StopReason};
 use gatehouse::config::{Comparisons, Config, Extras, Retention, V2Auth};
 use gatehouse::node::MemberError;
-use gatehouse::platform::{Channel, ClientTls, Clock, Disk, SimClock, SimDisk};
+use gatehouse::platform::{
+    Channel, ChannelOptions, ClientTls, Clock, Disk, Keepalive, SimClock, SimDisk,
+};
 use gatehouse::server::{Parts, ServerError, Tls, run_with};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, Span};
 use gatehouse_judge::record::{self, What};
-use gatehouse_madsim::{Condition, Machine, settings};
+use gatehouse_madsim::{CLIENT_PORT, Condition, KEEPALIVE, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use std::net::IpAddr;
@@ -55,6 +58,8 @@ impl Cluster {
     /// Boots every member. Must be called inside the simulation.
     pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &Recorder) -> Cluster {
         let handle = Handle::current();
+        let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
+        costs::install(plan, seed, &addresses);
         let servers: Vec<Server> = (1..=plan.cluster.machines())
             .map(|member| boot(&handle, plan, seed, member, recorder))
             .collect();
@@ -165,6 +170,11 @@ impl Cluster {
     /// Whether a member owes clients an answer, once everything is healed.
     pub(crate) fn owes_service(&self, member: u64) -> bool {
         !self.is_lost(member) && self.recorder.votes(member)
+    }
+
+    /// Whether a member is a learner that has to catch up, once everything is healed.
+    pub(crate) fn is_running_learner(&self, member: u64) -> bool {
+        !self.is_lost(member) && self.recorder.is_learner(member)
     }
 
     /// Freezes a member that is up.
@@ -312,8 +322,16 @@ pub(crate) fn travel(span: Span) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
 
-fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorder) -> Server {
+fn new_disk(plan: &Plan, seed: u64, member: u64) -> SimDisk {
     let disk = SimDisk::new(Rng::new(seed, Purpose::Disk(member)).draw());
+    if let Some(span) = plan.cluster.sync_ms {
+        disk.set_base_latency(travel(span));
+    }
+    disk
+}
+
+fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorder) -> Server {
+    let disk = new_disk(plan, seed, member);
     let clock = SimClock::new();
     let drifts = plan.cluster.drift_ppm.iter().copied();
     let drift_ppm = (1..).zip(drifts).find(|(named, _)| *named == member);
@@ -477,7 +495,20 @@ fn config(plan: &Plan, member: u64) -> Config {
     }
 }
 
+/// Time that a client waits for a connection or for the answer to a ping.
+pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
+    KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
+}
+
 /// A client's connection to a member.
-pub(crate) fn connect(member: u64, tls: Option<ClientTls>) -> Channel {
-    gatehouse_madsim::connect(&[address(member)], tls)
+pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>) -> Channel {
+    let timeout = client_keepalive(plan);
+    let options = ChannelOptions {
+        connect_timeout: timeout,
+        keepalive: Some(Keepalive {
+            interval: timeout,
+            timeout,
+        }),
+    };
+    Channel::secured(format!("{}:{CLIENT_PORT}", address(member)), options, tls)
 }

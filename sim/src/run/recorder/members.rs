@@ -39,6 +39,12 @@ impl Members {
         self.id_of(machine).is_some_and(|id| !is_voteless(id))
     }
 
+    /// Whether a machine is a member without a vote.
+    pub(super) fn is_learner(&self, machine: u64) -> bool {
+        let id = self.id_of(machine);
+        id.is_some_and(|id| self.learners.contains(&id) && !self.removed.contains(&id))
+    }
+
     /// A machine runs as the member with this id.
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);

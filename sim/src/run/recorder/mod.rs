@@ -164,6 +164,24 @@ impl Recorder {
         self.record().members.votes(machine)
     }
 
+    /// Whether a machine is a member of the cluster, without a vote.
+    pub(crate) fn is_learner(&self, machine: u64) -> bool {
+        self.record().members.is_learner(machine)
+    }
+
+    /// The applied index that a machine has reported last.
+    pub(crate) fn applied_index(&self, machine: u64) -> u64 {
+        let record = self.record();
+        let mut events = record.events.iter().rev();
+        let index = events.find_map(|event| match &event.what {
+            What::Applied(applied) if applied.member == machine => Some(applied.index),
+            What::Installed(installed) if installed.member == machine => Some(installed.index),
+            What::Started { member, index } if *member == machine => Some(*index),
+            _ => None,
+        });
+        index.unwrap_or(0)
+    }
+
     /// Takes note of facts that stand in no event: they go into the trace hash alone.
     pub(crate) fn facts(&self, facts: &[u64]) {
         let mut record = self.record();

@@ -79,6 +79,15 @@ impl Tree {
         self.root.collect_gone(revision, &mut gone);
         gone
     }
+
+    /// Calls `visit` with the keys from `start` on, in order, until it breaks off. Skips the leaves that have no tombstone.
+    pub(in crate::state) fn visit_near_tombstones(
+        &self,
+        start: &[u8],
+        mut visit: impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        self.root.visit_near_tombstones(Some(start), &mut visit)
+    }
 }
 
 impl Child {
@@ -120,6 +129,24 @@ impl Child {
                 (first..=last).map(of).sum()
             }
         }
+    }
+
+    fn visit_near_tombstones(
+        &self,
+        start: Option<&[u8]>,
+        visit: &mut impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        if self.sum.gone == 0 {
+            return ControlFlow::Continue(());
+        }
+        let ends = Ends { start, end: None };
+        let Node::Branch { from, children } = &*self.node else {
+            return self.visit(ends, visit);
+        };
+        let first = first_child(from, ends);
+        (first..children.len()).try_for_each(|place| {
+            children[place].visit_near_tombstones(start.filter(|_| place == first), visit)
+        })
     }
 
     fn collect_gone(&self, revision: i64, gone: &mut Vec<(Box<[u8]>, Latest)>) {

@@ -2,6 +2,7 @@
 //! bugs that do not exist, steps that wait for each other. Each refusal names the field and says what is allowed.
 
 mod clock;
+mod cost;
 mod disk;
 mod retention;
 mod signed;
@@ -100,6 +101,7 @@ impl Plan {
         time("cluster.compare_ms", cluster.compare_ms.max(1))?;
         latency("network.latency_ms", self.network.latency_ms)?;
         rate("network.loss", self.network.loss, 0.5)?;
+        self.check_costs()?;
         self.check_drift()?;
         self.check_versions()?;
         self.check_snapshots()?;

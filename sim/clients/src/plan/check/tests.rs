@@ -127,7 +127,7 @@ fn clocks_and_tokens_are_checked() {
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"3.5\"]",
-            "cluster.versions: members can have 0.1.0, 0.2.0, 0.3.0, not \"3.5\"",
+            "cluster.versions: members can have 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
         ),
         (
             "members = 3",

@@ -5,7 +5,7 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// Those that simulated members can have.
-const KNOWN: [Version; 3] = [Version::OLDEST, Version::V0_2, Version::V0_3];
+const KNOWN: [Version; 4] = [Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4];
 
 impl Plan {
     /// Every member's own version at the beginning.

@@ -1,0 +1,66 @@
+//! Slow links and large compactions, in this server and in the `etcd` on the path:
+//! `cargo bench-real --bench conditions -- [leases] [large-put] [forming] [throughput] [compaction]`.
+//! `docs/performance.md` has the figures.
+
+#![cfg_attr(
+    not(simulated),
+    expect(
+        clippy::print_stdout,
+        clippy::unwrap_used,
+        reason = "the figures are what this program is for, and without its servers it has none"
+    )
+)]
+
+#[cfg(not(simulated))]
+#[path = "../../tests/it/client.rs"]
+#[expect(dead_code, reason = "the tests need more of it")]
+mod client;
+#[cfg(not(simulated))]
+mod compaction;
+#[cfg(not(simulated))]
+#[path = "../../tests/it/harness.rs"]
+#[expect(dead_code, reason = "the tests need more of it")]
+mod harness;
+#[cfg(not(simulated))]
+mod leases;
+#[cfg(not(simulated))]
+mod links;
+#[cfg(not(simulated))]
+#[path = "../../tests/it/slow_links/relay.rs"]
+mod relay;
+#[cfg(not(simulated))]
+#[path = "../../tests/it/slow_links/relayed_cluster.rs"]
+mod relayed_cluster;
+
+#[cfg(not(simulated))]
+fn main() {
+    use std::process::Command;
+    type Program = fn() -> Command;
+
+    let mut servers: Vec<(&str, Program)> = vec![("gatehouse", harness::gatehouse)];
+    match Command::new("etcd").arg("--version").output() {
+        Ok(_) => servers.push(("etcd", || Command::new("etcd"))),
+        Err(_) => println!("no etcd is installed (Debian: etcd-server)"),
+    }
+    let rows = ["leases", "large-put", "forming", "throughput", "compaction"];
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let is_named = |row: &&str| words.iter().any(|word| word == row);
+    let all = !rows.iter().any(is_named);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    for row in rows.into_iter().filter(|row| all || is_named(row)) {
+        for &(server, program) in &servers {
+            let result = match row {
+                "leases" => runtime.block_on(leases::measure(program)),
+                "large-put" => runtime.block_on(links::large_put(program)),
+                "forming" => runtime.block_on(links::forming(program)),
+                "throughput" => runtime.block_on(links::throughput(program)),
+                _ => runtime.block_on(compaction::measure(program)),
+            };
+            let result = result.unwrap_or_else(|| "the cluster does not form".to_owned());
+            println!("{row:<11} {server:<10} {result}");
+        }
+    }
+}
+
+#[cfg(simulated)]
+fn main() {}

@@ -1,0 +1,71 @@
+//! Clusters whose members are far apart, or have little bandwidth.
+
+use super::steps::{add_client, add_fault, add_small_calls, labelled, put, repeated};
+use super::up_to;
+use crate::chance::Rng;
+use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Span};
+use gatehouse_judge::record::Op;
+
+/// Round trips of up to 600 ms, with slow disks, TLS and comparisons in some plans.
+pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
+    let high = rng.one_of(&[50, 100, 180, 250, 300, 300]);
+    let low = high * rng.between(5, 10) / 10;
+    plan.network.latency_ms = Span { low, high };
+    plan.cluster.tls = rng.chance(0.5);
+    if rng.chance(0.5) {
+        plan.cluster.sync_ms = Some(up_to(rng.between(20, 200), 2));
+    }
+    let election_ms = plan.suitable_election_ms() * rng.between(12, 18) / 10;
+    plan.cluster.election_ms = election_ms;
+    if rng.chance(0.3) {
+        plan.cluster.compare_ms = election_ms;
+    }
+    add_small_calls(plan, 5, election_ms / 2);
+    if rng.chance(0.2) {
+        plan.cluster.spares = 1;
+        let learner = rng.chance(0.5);
+        let mut add = labelled(Op::MemberAdd { new: 4, learner }, "added");
+        add.when.after_ms = Some(up_to(election_ms, 2));
+        add_client(plan, "admin", Members::One(1), vec![add]);
+        add_fault(plan, FaultKind::Join { member: 4 }, Some("added"), 0, 0);
+    } else if rng.chance(0.3) {
+        plan.cluster.compare_at_start = rng.chance(0.5);
+        add_outage(plan, rng);
+    }
+}
+
+/// Writes that keep the links busy for several seconds at a time.
+pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
+    let kbit = rng.between(128, 256);
+    plan.network.bandwidth_kbit = Some(kbit);
+    plan.cluster.election_ms = rng.one_of(&[1_000, 1_000, 2_000, 5_000]);
+    let writers = rng.between(1, 3);
+    let busy_ms = rng.between(1_500, 2_000 + plan.cluster.election_ms * 3 / 4);
+    let bytes = usize::try_from(kbit * busy_ms / 8 / writers).expect("less than a megabyte");
+    for writer in 1..=writers {
+        let name = format!("large-{writer}");
+        let step = repeated(put(&name, "v".repeat(bytes)), rng.between(1, 2), 300);
+        add_client(plan, &name, Members::One(rng.between(1, 3)), vec![step]);
+    }
+    add_small_calls(plan, 3, 1_000);
+    if rng.chance(0.4) {
+        add_outage(plan, rng);
+    }
+}
+
+/// A member is away for a while, in some plans for long enough to need a snapshot.
+fn add_outage(plan: &mut Plan, rng: &mut Rng) {
+    let member = Members::Named(rng.one_of(&[MemberName::Leader, MemberName::Follower]));
+    let kind = if rng.chance(0.5) {
+        FaultKind::Kill { member }
+    } else {
+        let direction = rng.one_of(&[Direction::Both, Direction::OneWay]);
+        FaultKind::CutOff { member, direction }
+    };
+    if rng.chance(0.6) {
+        plan.cluster.snapshot_count = 3;
+    }
+    let election_ms = plan.cluster.election_ms;
+    let (at_ms, for_ms) = (rng.between(0, election_ms), rng.between(1, 3 * election_ms));
+    add_fault(plan, kind, None, at_ms, for_ms);
+}

@@ -1,0 +1,146 @@
+//! Compaction, defragmentation and snapshots that take long enough for something to happen meanwhile.
+
+use super::steps::{
+    add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated,
+};
+use super::up_to;
+use crate::chance::Rng;
+use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Step, Window};
+use gatehouse::window;
+use gatehouse_judge::record::Op;
+
+/// Keys that one transaction overwrites.
+const KEYS: u64 = 6;
+
+/// Election timeout and heartbeat interval, milliseconds: short, so that few rows take longer.
+const TIMING_MS: (u64, u64) = (500, 50);
+
+/// A compaction of more rows than a member handles in an election timeout, beside other calls.
+pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
+    (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
+    plan.cluster.row_us = Some(up_to(rng.between(4_000, 6_000), 20));
+    let rounds = rng.between(40, 70);
+    let compact = Op::Compact {
+        revision: revision_after(rounds),
+    };
+    let mut steps = vec![overwrite(rounds), Step::plain(compact)];
+    if rng.chance(0.3) {
+        let mut defragment = Step::plain(Op::Defragment {});
+        defragment.when.member = Some(Members::Named(MemberName::Follower));
+        steps.push(defragment);
+    }
+    steps.push(repeated(put("later", "1".to_owned()), 6, 600));
+    add_client(plan, "bulk", Members::Rotate(vec![1, 2, 3]), steps);
+    add_small_calls(plan, 4, 800);
+}
+
+/// A member crashes while it compacts to the newest revision, which is a deletion.
+pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
+    plan.cluster.members = rng.one_of(&[1, 3]);
+    plan.cluster.row_us = Some(exactly(1_000));
+    let rounds = rng.between(10, 20);
+    let delete = Op::Delete {
+        key: "k0".into(),
+        range_end: "".into(),
+        prev_kv: false,
+    };
+    let compact = Op::Compact {
+        revision: revision_after(rounds + 1),
+    };
+    let steps = vec![
+        overwrite(rounds),
+        Step::plain(delete),
+        labelled(compact, "compacted"),
+        after(get("k1"), 800),
+    ];
+    add_client(plan, "bulk", Members::One(1), steps);
+    // Each version is examined in the index and then removed from the store.
+    let at_ms = rng.between(0, 5 * rounds * KEYS / 2);
+    let member = Members::One(1);
+    add_fault(
+        plan,
+        FaultKind::Kill { member },
+        Some("compacted"),
+        at_ms,
+        100,
+    );
+}
+
+/// A member crashes during or soon after a defragmentation.
+pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
+    plan.cluster.members = rng.one_of(&[1, 3]);
+    plan.cluster.row_us = Some(exactly(2_000));
+    let steps = vec![
+        overwrite(rng.between(1, 5)),
+        labelled(put("last", "1".to_owned()), "written"),
+        Step::plain(Op::Defragment {}),
+        after(get("last"), 500),
+    ];
+    add_client(plan, "bulk", Members::One(1), steps);
+    let (member, at_ms) = (Members::One(1), rng.between(0, 80));
+    add_fault(
+        plan,
+        FaultKind::Kill { member },
+        Some("written"),
+        at_ms,
+        100,
+    );
+}
+
+/// A new leader sends a second snapshot while the first, which has rows that are gone since, is still in transit.
+pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
+    (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
+    (
+        plan.cluster.snapshot_count,
+        plan.cluster.snapshot_part_bytes,
+    ) = (4, 100);
+    let user = || "alice".into();
+    plan.setup.push(Step::plain(Op::UserAdd {
+        user: user(),
+        password: "alice-1".into(),
+    }));
+    let move_leader = |to, pause_ms| {
+        let mut step = after(Op::MoveLeader { to }, pause_ms);
+        step.when.member = Some(Members::Named(MemberName::Leader));
+        step
+    };
+    let steps = vec![
+        move_leader(1, 0),
+        labelled(put("first", "1".to_owned()), "begun"),
+        overwrite(8),
+        after(Op::UserDelete { user: user() }, rng.between(2_000, 3_000)),
+        move_leader(2, rng.between(0, 200)),
+        after(get("first"), 500),
+    ];
+    add_client(plan, "bulk", Members::Rotate(vec![1, 2]), steps);
+    let (member, direction) = (Members::One(3), Direction::Both);
+    add_fault(
+        plan,
+        FaultKind::CutOff { member, direction },
+        Some("begun"),
+        0,
+        1_700,
+    );
+    plan.windows.push(Window {
+        name: window::Window::SnapshotPartToNext.name().to_owned(),
+        member: None,
+        ms: up_to(200, 2),
+        chance: 1.0,
+    });
+}
+
+/// A step that overwrites the same keys in `rounds` transactions.
+fn overwrite(rounds: u64) -> Step {
+    let puts = (0..KEYS).map(|key| put(&format!("k{key}"), "v".to_owned()));
+    let txn = Op::Txn {
+        compare: Vec::new(),
+        success: puts.collect(),
+        failure: Vec::new(),
+    };
+    repeated(txn, rounds, 0)
+}
+
+/// The revision of an empty store after so many writes.
+fn revision_after(writes: u64) -> i64 {
+    i64::try_from(writes).expect("a plan has few writes") + 1
+}

@@ -1,0 +1,79 @@
+//! Plans in which bytes, syncs and rows take time. Some ordinary plans get moderate costs. A few small plans have costs as their
+//! topic: long links, narrow links, or maintenance on slow processors. Those without faults are healthy, so P22 and P23 apply.
+
+mod links;
+mod maintenance;
+mod steps;
+
+use super::cast::{login_as, password};
+use super::profile::Profile;
+use crate::chance::Rng;
+use crate::plan::{Plan, Span, Step};
+use gatehouse_judge::record::Op;
+
+/// Share of the plans whose topic is costs.
+const TOPIC_SHARE: f64 = 0.06;
+
+/// Share of the other plans that get moderate costs.
+const MODERATE_SHARE: f64 = 0.1;
+
+/// Decides whether a seed's plan has costs as its topic. Such plans use neither signed tokens nor the v2 API.
+pub(super) fn is_topic(profile: Profile, rng: &mut Rng) -> bool {
+    rng.chance(TOPIC_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
+}
+
+/// Gives some plans costs that suit the shortest election timeout.
+pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
+    if rng.chance(MODERATE_SHARE) {
+        plan.network.bandwidth_kbit = Some(rng.between(2_000, 20_000));
+        plan.cluster.sync_ms = Some(up_to(rng.between(5, 20), 4));
+        plan.cluster.row_us = Some(up_to(rng.between(100, 2_000), 10));
+    }
+}
+
+/// Fills an empty plan.
+pub(super) fn plan(mut plan: Plan, rng: &mut Rng) -> Plan {
+    match rng.between(1, 10) {
+        1..=3 => links::long(&mut plan, rng),
+        4 | 5 => links::narrow(&mut plan, rng),
+        6 | 7 => maintenance::under_load(&mut plan, rng),
+        8 => maintenance::crash_in_compaction(&mut plan, rng),
+        9 => maintenance::crash_in_defragmentation(&mut plan, rng),
+        _ => maintenance::replaced_snapshot(&mut plan, rng),
+    }
+    if rng.chance(0.5) {
+        enable_auth(&mut plan);
+    }
+    let cluster = &mut plan.cluster;
+    cluster.heartbeat_ms = cluster.heartbeat_ms.max(cluster.election_ms / 10);
+    let timeout_ms = Some(plan.request_timeout_ms());
+    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
+    for step in plan.setup.iter_mut().chain(steps) {
+        step.when.timeout_ms = timeout_ms;
+    }
+    plan
+}
+
+fn enable_auth(plan: &mut Plan) {
+    let setup = [
+        Op::UserAdd {
+            user: "root".into(),
+            password: password("root", 1).into(),
+        },
+        Op::GrantRole {
+            user: "root".into(),
+            role: "root".into(),
+        },
+        Op::AuthEnable {},
+    ];
+    plan.setup.extend(setup.map(Step::plain));
+    for client in &mut plan.clients {
+        client.steps.insert(0, Step::plain(login_as("root")));
+    }
+}
+
+/// The span from a `divisor`th of `high` to `high`.
+fn up_to(high: u64, divisor: u64) -> Span {
+    let low = high / divisor;
+    Span { low, high }
+}

@@ -1,0 +1,30 @@
+//! Checks a plan's bandwidth, sync time and CPU time.
+
+use super::value::{Checked, latency, wrong};
+use crate::plan::Plan;
+
+/// Highest `network.bandwidth_kbit`: 100 Gbit/s.
+const BANDWIDTH_KBIT_MAX: u64 = 100_000_000;
+
+/// Highest `cluster.row_us`: a second.
+const ROW_US_MAX: u64 = 1_000_000;
+
+impl Plan {
+    pub(super) fn check_costs(&self) -> Checked {
+        if let Some(kbit) = self.network.bandwidth_kbit
+            && !(1..=BANDWIDTH_KBIT_MAX).contains(&kbit)
+        {
+            let problem = format!("1 to {BANDWIDTH_KBIT_MAX}, not {kbit}");
+            return wrong("network.bandwidth_kbit", problem);
+        }
+        if let Some(span) = self.cluster.row_us
+            && (span.low > span.high || span.high > ROW_US_MAX)
+        {
+            let (low, high) = (span.low, span.high);
+            let problem = format!("0 to {ROW_US_MAX}, the lowest first, not [{low}, {high}]");
+            return wrong("cluster.row_us", problem);
+        }
+        let sync_ms = self.cluster.sync_ms;
+        sync_ms.map_or(Ok(()), |span| latency("cluster.sync_ms", span))
+    }
+}

@@ -1,0 +1,99 @@
+//! The properties of a healthy cluster, however slow it is: it answers every call and keeps its leader (P22), also during maintenance
+//! (P23). [`Plan::is_healthy`] decides to which plans they apply.
+
+use gatehouse_clients::plan::Plan;
+use gatehouse_judge::record::{Event, Op, Outcome, What};
+use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::words;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A healthy slow cluster makes progress.
+pub(super) const SLOW_PROGRESS: &str = "P22";
+
+/// Maintenance causes no election.
+const MAINTENANCE: &str = "P23";
+
+/// Returns the first violation in the `events` of a plan's run.
+pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
+    if !plan.is_healthy() {
+        return None;
+    }
+    let mut open = BTreeMap::new();
+    let (mut leader, mut maintenance) = (None, None);
+    // The cluster has formed once it has served a call.
+    let mut has_served = false;
+    let mut defragmented = BTreeSet::new();
+    for Event { at_us, what } in events {
+        match what {
+            What::Invoke {
+                call,
+                client,
+                member,
+                op,
+                ..
+            } if plan.clients.iter().any(|planned| planned.is_called(client)) => {
+                open.insert(*call, (*member, &**op));
+                if matches!(**op, Op::Compact { .. } | Op::Defragment {}) {
+                    maintenance = Some((*call, &**op));
+                }
+                if matches!(**op, Op::Defragment {}) {
+                    // `docs/server.md`: "The member serves nobody meanwhile, so move the leadership away first".
+                    defragmented.insert(*member);
+                    let majority_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
+                    if leader == Some(*member) || !majority_left {
+                        return None;
+                    }
+                }
+            }
+            What::Return { call, outcome } => {
+                has_served |= matches!(outcome, Outcome::Ok(_));
+                if let Some((member, op)) = open.remove(call)
+                    && is_unanswered(outcome)
+                    && !defragmented.contains(&member)
+                {
+                    let (op, outcome) = (words::describe_op(op), words::outcome(outcome));
+                    let sentence = format!(
+                        "nothing has failed, yet n{member} did not serve call {call}, {op}: {outcome}"
+                    );
+                    return Some(Verdict::violation(SLOW_PROGRESS, sentence, vec![*call]));
+                }
+            }
+            What::Role {
+                member,
+                leader: leads,
+                ..
+            } => {
+                if let Some(former) = leader.filter(|_| has_served) {
+                    return Some(lost_leader(former, *at_us, maintenance));
+                }
+                leader = if *leads {
+                    Some(*member)
+                } else {
+                    leader.filter(|it| it != member)
+                };
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
+fn is_unanswered(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Ok(_) => false,
+        Outcome::Refused { code, .. } => code == "Unavailable" || code == "DeadlineExceeded",
+        Outcome::Unknown { .. } => true,
+    }
+}
+
+fn lost_leader(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
+    let ms = at_us / 1_000;
+    let lost = format!("nothing has failed, yet n{leader} lost its leadership at {ms} ms");
+    match maintenance {
+        Some((call, op)) => {
+            let sentence = format!("{lost}, after call {call}, {}", words::describe_op(op));
+            Verdict::violation(MAINTENANCE, sentence, vec![call])
+        }
+        None => Verdict::violation(SLOW_PROGRESS, lost, Vec::new()),
+    }
+}

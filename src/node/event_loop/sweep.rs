@@ -1,0 +1,30 @@
+//! The event loop's part in completing a compaction: one step of the sweeper between two batches of raft.
+
+use super::EventLoop;
+use crate::node::apply::Done;
+use crate::node::failure::MemberError;
+use crate::platform::charge_rows;
+
+impl EventLoop {
+    /// Whether a compaction is incomplete.
+    pub(super) fn is_sweeping(&self) -> bool {
+        self.later.sweeper.has_work(&self.applier.state)
+    }
+
+    /// Takes one step if a compaction is incomplete.
+    pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
+        if self.is_sweeping() {
+            let step = self.later.sweeper.step(&mut self.applier.state);
+            charge_rows(self.raft.raft.id, step.rows).await;
+            self.applier
+                .remove_versions(&step.writes, step.sync)
+                .await?;
+            if step.frees {
+                // The last view holds on to what was removed. Releasing that for all steps at once would stall the loop.
+                self.publish(Done::nothing_new()).await?;
+            }
+        }
+        self.later.sweeper.notify_waiters();
+        Ok(())
+    }
+}

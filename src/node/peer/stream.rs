@@ -1,0 +1,206 @@
+//! The task that sends raft messages to one member over one stream, and opens the stream again when it breaks.
+
+use super::lane::Lane;
+use super::service::REMOVED;
+use super::timeouts::PeerTimeouts;
+use super::trouble::{Trouble, cause};
+use crate::mail::{self, Mark};
+use crate::metrics::PeerMetrics;
+use crate::node::event::Event;
+use crate::node::versions::handshake;
+use crate::pb::gatehousepb::RaftFrame;
+use crate::pb::gatehousepb::peer_client::PeerClient;
+use crate::platform::{Channel, random_u64};
+use crate::state::Version;
+use bytes::Bytes;
+use protobuf::Message as _;
+use raft::eraftpb::Message;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TryRecvError;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+/// Messages put into one frame while their bytes stay below [`FRAME_BYTES_SOFT_MAX`].
+const FRAME_MESSAGES_MAX: usize = 256;
+
+/// A frame that has reached this size, bytes, takes no more messages. A single message may be larger.
+pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
+
+/// Frames that wait for the connection. Few, so that a slow connection fills the mailbox, which notices.
+const FRAMES_WAITING_MAX: usize = 4;
+
+/// Shortest pause before a broken stream is opened again, and the most that chance adds to it.
+const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+
+/// What stands for the version of a member that is not connected.
+pub(super) const NO_VERSION: u32 = u32::MAX;
+
+/// The task of one connection.
+pub(super) struct PeerStream {
+    pub(super) cluster_id: u64,
+    pub(super) member_id: u64,
+    /// Where the other one reaches this member, should it not know.
+    pub(super) own_url: String,
+    pub(super) peer_id: u64,
+    pub(super) peer_name: String,
+    pub(super) lane: Lane,
+    pub(super) timeouts: PeerTimeouts,
+    pub(super) channel: Channel,
+    pub(super) letters: mpsc::Receiver<(Message, Mark)>,
+    pub(super) events: mpsc::Sender<Event>,
+    pub(super) metrics: Arc<PeerMetrics>,
+    pub(super) stream: mail::Stream,
+    pub(super) version: Version,
+    pub(super) peer_version: Arc<AtomicU32>,
+    pub(super) cluster_version: Arc<AtomicU32>,
+}
+
+impl PeerStream {
+    pub(super) async fn run(mut self) {
+        let mut trouble = Trouble::default();
+        // Heartbeats fall back to the main connection, so only that one decides whether the member is reachable.
+        let is_main = self.lane == Lane::Main;
+        loop {
+            match self.open().await {
+                Ok((frames, answers)) => {
+                    self.stream = mail::Stream::open(self.member_id, self.peer_id, self.lane as u8);
+                    if is_main {
+                        trouble.connected(&self.peer_name);
+                        self.metrics.set_connected(true);
+                    }
+                    let ended = self.pump(frames, answers).await;
+                    self.peer_version.store(NO_VERSION, Ordering::Relaxed);
+                    if is_main {
+                        self.metrics.set_connected(false);
+                    }
+                    match ended {
+                        Some(Some(reason)) if reason.message() == REMOVED => {
+                            // Fails only when the member has stopped.
+                            let _ = self.events.send(Event::Removed).await;
+                            return;
+                        }
+                        Some(end) if is_main => trouble.ended(&self.peer_name, end.as_ref()),
+                        Some(_) => {}
+                        None => return,
+                    }
+                }
+                Err(reason) if is_main => trouble.away(&self.peer_name, reason),
+                Err(_) => {}
+            }
+            // Raft stops streaming to a member it cannot reach, and probes it instead.
+            let unreachable = Event::Unreachable(self.peer_id);
+            if is_main && self.events.send(unreachable).await.is_err() {
+                return;
+            }
+            let jitter = random_u64() % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
+            tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
+            // What waited is stale by now: raft sends again what still matters.
+            loop {
+                match self.letters.try_recv() {
+                    Ok(_) => self.metrics.lost.add(1),
+                    Err(TryRecvError::Empty) => break,
+                    Err(TryRecvError::Disconnected) => return,
+                }
+            }
+        }
+    }
+
+    /// A stream to the peer, or why there is none.
+    async fn open(&self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
+        let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
+        let mut client = PeerClient::new(self.channel.clone());
+        let mut request = Request::new(ReceiverStream::new(outgoing));
+        handshake::introduce(self.version, request.metadata_mut());
+        if self.timeouts.counts_progress {
+            self.lane.announce(request.metadata_mut());
+        }
+        let opening = client.raft(request);
+        match tokio::time::timeout(self.timeouts.first_response, opening).await {
+            Ok(Ok(response)) => {
+                let version = handshake::version_of(response.metadata());
+                let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
+                handshake::admit(version, cluster).map_err(|refusal| cause(&refusal))?;
+                self.peer_version.store(version.number(), Ordering::Relaxed);
+                Ok((frames, response.into_inner()))
+            }
+            Ok(Err(status)) => {
+                if let Some(cluster) = handshake::too_high(self.version, &status) {
+                    // Fails only when the member has stopped.
+                    let _ = self.events.send(Event::Outdated(cluster)).await;
+                }
+                Err(cause(&status))
+            }
+            Err(_) => Err("no answer in time".to_owned()),
+        }
+    }
+
+    /// Sends until the stream ends, and gives the reason if there is one; `None` if nobody sends any more.
+    async fn pump(
+        &mut self,
+        frames: mpsc::Sender<RaftFrame>,
+        mut answers: Streaming<RaftFrame>,
+    ) -> Option<Option<Status>> {
+        loop {
+            let first = tokio::select! {
+                biased;
+                end = end_of(&mut answers) => return Some(end),
+                first = self.letters.recv() => first?,
+            };
+            let frame = self.frame(first);
+            let messages = frame.messages.len();
+            let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
+            let end = tokio::select! {
+                biased;
+                end = end_of(&mut answers) => Some(end),
+                sent = frames.send(frame) => sent.is_err().then_some(None),
+            };
+            if end.is_some() {
+                self.metrics.lost.add(messages as u64);
+                return end;
+            }
+            self.metrics.sent.add(bytes as u64);
+        }
+    }
+
+    /// One frame of all that waits, within the limits.
+    fn frame(&mut self, (first, mark): (Message, Mark)) -> RaftFrame {
+        self.stream.put(mark);
+        let mut messages = vec![encode(&first)];
+        let mut bytes = messages[0].len();
+        while messages.len() < FRAME_MESSAGES_MAX
+            && bytes < FRAME_BYTES_SOFT_MAX
+            && let Ok((next, mark)) = self.letters.try_recv()
+        {
+            self.stream.put(mark);
+            let message = encode(&next);
+            bytes += message.len();
+            messages.push(message);
+        }
+        RaftFrame {
+            cluster_id: self.cluster_id,
+            messages,
+            sender: self.member_id,
+            sender_url: self.own_url.clone(),
+        }
+    }
+}
+
+/// Waits for the end of a response stream, and returns its error. Its frames are empty and only keep the connection alive.
+async fn end_of(answers: &mut Streaming<RaftFrame>) -> Option<Status> {
+    loop {
+        match answers.message().await {
+            Ok(Some(_)) => {}
+            end => return end.err(),
+        }
+    }
+}
+
+pub(super) fn encode(message: &Message) -> Bytes {
+    message
+        .write_to_bytes()
+        .expect("a message is smaller than protobuf's 2 GiB, and a Vec takes it all")
+        .into()
+}

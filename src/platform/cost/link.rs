@@ -1,0 +1,121 @@
+//! A simulated link of limited bandwidth. Its connections take turns, one packet each, as TCP connections share a bottleneck.
+//! Within a connection everything waits behind what was written earlier, pings included.
+
+use crate::platform::Sleep;
+use bytes::{Buf as _, Bytes};
+use std::io::Result;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+/// Number of full packets that a link carries in a second. More would cost simulation speed.
+const PACKETS_PER_SECOND: u64 = 50;
+
+/// Largest packet, bytes.
+const PACKET_BYTES_MAX: usize = 16 << 10;
+
+/// Shortest sleep of the simulated runtime. A shorter delay is added to that of the next packet.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
+
+/// One direction between two hosts; clones share the bandwidth.
+#[derive(Clone)]
+pub(super) struct Link {
+    bytes_per_second: u64,
+    busy_until: Arc<Mutex<Option<Instant>>>,
+}
+
+impl Link {
+    pub(super) fn new(bytes_per_second: u64) -> Link {
+        assert!(bytes_per_second > 0, "a link carries something");
+        Link {
+            bytes_per_second,
+            busy_until: Arc::default(),
+        }
+    }
+
+    fn packet_bytes(&self) -> usize {
+        let bytes = usize::try_from(self.bytes_per_second.div_ceil(PACKETS_PER_SECOND));
+        bytes.unwrap_or(usize::MAX).min(PACKET_BYTES_MAX)
+    }
+
+    /// Queues a packet, and returns the time until it has arrived.
+    fn transmit(&self, bytes: usize) -> Duration {
+        let now = Instant::now();
+        let busy_until = self.busy_until.lock();
+        let mut busy_until = busy_until.unwrap_or_else(PoisonError::into_inner);
+        let time = Duration::from_nanos(bytes as u64 * 1_000_000_000 / self.bytes_per_second);
+        let arrival = busy_until.map_or(now, |until| until.max(now)) + time;
+        *busy_until = Some(arrival);
+        arrival - now
+    }
+}
+
+/// A stream whose incoming bytes pass a [`Link`], if it has one.
+pub(crate) struct Throttled<S> {
+    stream: S,
+    link: Option<Link>,
+    packet: Bytes,
+    /// Ends when `packet` has arrived.
+    arrival: Option<Sleep>,
+}
+
+impl<S> Throttled<S> {
+    pub(super) fn new(stream: S, link: Option<Link>) -> Throttled<S> {
+        Throttled {
+            stream,
+            link,
+            packet: Bytes::new(),
+            arrival: None,
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
+        let this = self.get_mut();
+        let Some(link) = &this.link else {
+            return Pin::new(&mut this.stream).poll_read(cx, buffer);
+        };
+        if this.packet.is_empty() {
+            let mut bytes = vec![0; link.packet_bytes()];
+            let mut packet = ReadBuf::new(&mut bytes);
+            ready!(Pin::new(&mut this.stream).poll_read(cx, &mut packet))?;
+            this.packet = Bytes::copy_from_slice(packet.filled());
+            let delay = link.transmit(this.packet.len());
+            this.arrival = (delay >= TIMER_RESOLUTION).then(|| Sleep::new(delay));
+        }
+        if let Some(arrival) = &mut this.arrival {
+            ready!(Pin::new(arrival).poll(cx));
+            this.arrival = None;
+        }
+        let length = this.packet.len().min(buffer.remaining());
+        buffer.put_slice(&this.packet[..length]);
+        this.packet.advance(length);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Throttled<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

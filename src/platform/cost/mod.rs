@@ -1,0 +1,76 @@
+//! Virtual time for work that is free in a simulation unless a plan says otherwise: bytes on a link and rows that a member
+//! touches. In a real build the work takes its own time, and everything here compiles to nothing.
+
+#[cfg(simulated)]
+mod link;
+
+#[cfg(not(simulated))]
+pub(crate) use real::{Socket, charge_rows, socket};
+#[cfg(simulated)]
+pub(crate) use simulated::{Socket, charge_rows, socket};
+#[cfg(simulated)]
+pub use simulated::{limit_bandwidth, set_row_costs};
+
+#[cfg(not(simulated))]
+mod real {
+    pub(crate) type Socket = tokio::net::TcpStream;
+
+    pub(crate) fn socket(stream: Socket) -> Socket {
+        stream
+    }
+
+    #[inline(always)]
+    pub(crate) async fn charge_rows(_member_id: u64, _rows: usize) {}
+}
+
+#[cfg(simulated)]
+mod simulated {
+    use super::link::{Link, Throttled};
+    use std::cell::RefCell;
+    use std::collections::BTreeMap;
+    use std::net::IpAddr;
+    use std::time::Duration;
+    use tokio::net::TcpStream;
+
+    /// A TCP stream that receives no faster than its link allows.
+    pub(crate) type Socket = Throttled<TcpStream>;
+
+    thread_local! {
+        static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), Link>> = RefCell::default();
+        static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
+    }
+
+    /// Limits the link from one host to another, for connections that the simulation on this thread opens from now on.
+    ///
+    /// # Panics
+    /// If `bytes_per_second` is 0.
+    pub fn limit_bandwidth(from: IpAddr, to: IpAddr, bytes_per_second: u64) {
+        LINKS.with_borrow_mut(|links| links.insert((from, to), Link::new(bytes_per_second)));
+    }
+
+    /// Sets the CPU time for one row, for the members with the ids 1, 2 and so on. Higher ids wrap around.
+    pub fn set_row_costs(costs: Vec<Duration>) {
+        ROW_COSTS.set(costs);
+    }
+
+    pub(crate) fn socket(stream: TcpStream) -> Socket {
+        let ends = stream.peer_addr().ok().zip(stream.local_addr().ok());
+        let link = ends.and_then(|(from, to)| {
+            LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned())
+        });
+        Throttled::new(stream, link)
+    }
+
+    /// Blocks the calling task for as long as a member needs for `rows`.
+    pub(crate) async fn charge_rows(member_id: u64, rows: usize) {
+        let per_row = ROW_COSTS.with_borrow(|costs| {
+            let position = member_id.wrapping_sub(1).checked_rem(costs.len() as u64)?;
+            costs.get(usize::try_from(position).ok()?).copied()
+        });
+        let rows = u32::try_from(rows).unwrap_or(u32::MAX);
+        let time = per_row.unwrap_or_default().saturating_mul(rows);
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
+    }
+}

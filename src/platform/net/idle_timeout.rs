@@ -1,0 +1,107 @@
+//! Keepalive that counts progress. On a slow link a ping, or its answer, waits behind all data that was written before it, so a
+//! late answer does not mean that the connection is broken. Only silence does.
+
+use super::Keepalive;
+use crate::platform::Sleep;
+use std::io::{Error, ErrorKind, IoSlice, Result};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+/// Factor by which the answer to a ping may be late while other bytes arrive. The limit remains because h2 stops reading, and so
+/// stops polling the idle timeout, when it cannot write such an answer itself.
+const PING_TIMEOUT_FACTOR: u32 = 100;
+
+/// A stream whose reads fail once no byte has arrived for a given time.
+pub(super) struct IdleTimeout<S> {
+    stream: S,
+    deadline: Option<Deadline>,
+}
+
+struct Deadline {
+    limit: Duration,
+    last_read: Instant,
+    /// Is reset only when it expires, which is cheaper than at every read.
+    timer: Sleep,
+}
+
+impl<S> IdleTimeout<S> {
+    /// Enforces `keepalive` on `stream` if it `counts_progress`. Also returns the pings that HTTP/2 has to send.
+    pub(super) fn new(
+        stream: S,
+        keepalive: Option<Keepalive>,
+        counts_progress: bool,
+    ) -> (IdleTimeout<S>, Option<Keepalive>) {
+        let Some(Keepalive { interval, timeout }) = keepalive.filter(|_| counts_progress) else {
+            let deadline = None;
+            return (IdleTimeout { stream, deadline }, keepalive);
+        };
+        let limit = interval + timeout;
+        let deadline = Some(Deadline {
+            limit,
+            last_read: Instant::now(),
+            timer: Sleep::new(limit),
+        });
+        let timeout = timeout * PING_TIMEOUT_FACTOR;
+        let pings = Keepalive { interval, timeout };
+        (IdleTimeout { stream, deadline }, Some(pings))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        let Some(deadline) = &mut self.deadline else {
+            return read;
+        };
+        if read.is_ready() {
+            deadline.last_read = Instant::now();
+            return read;
+        }
+        loop {
+            ready!(Pin::new(&mut deadline.timer).poll(cx));
+            let end = deadline.last_read + deadline.limit;
+            if Instant::now() >= end {
+                let reason = format!("nothing received for {:?}", deadline.limit);
+                return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, reason)));
+            }
+            deadline.timer.reset(end);
+        }
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeout<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

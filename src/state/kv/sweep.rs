@@ -1,0 +1,132 @@
+//! Removes the versions that a compaction has made obsolete from the index, in steps of bounded size between log entries.
+//!
+//! A sweep changes nothing that a read, a watch or a hash can see, so every member goes at its own pace. The versions of a key are
+//! removed oldest first: without its tombstone, an older version would be alive again.
+
+use super::index::KvIndex;
+use crate::state::record::KvRevision;
+use std::ops::{Bound, ControlFlow};
+
+/// Progress of one pass over the index.
+#[derive(Debug)]
+pub(crate) struct Sweep {
+    /// The compaction that this pass completes. A later one needs another pass.
+    revision: i64,
+    /// [`KvIndex::moved_tombstones`] when the pass over the older versions began.
+    moved_tombstones: u64,
+    position: Position,
+}
+
+#[derive(Debug)]
+enum Position {
+    /// Among the older versions, from this one on.
+    Older(Bound<(u64, KvRevision)>),
+    /// Among the newest versions, from this key on.
+    Newest(Vec<u8>),
+    /// Among the older versions again, for tombstones that moved there behind the first pass.
+    Moved(Bound<(u64, KvRevision)>),
+    Done,
+}
+
+impl Sweep {
+    pub(in crate::state) fn new(index: &KvIndex) -> Sweep {
+        Sweep {
+            revision: index.compact_revision,
+            moved_tombstones: index.moved_tombstones,
+            position: Position::Older(Bound::Unbounded),
+        }
+    }
+
+    /// The compacted revision that it was started for.
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Whether the index holds nothing any more that was obsolete at [`Sweep::revision`].
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self.position, Position::Done)
+    }
+
+    /// Examines versions for as long as the `budget` lasts, one unit each, and returns those that it has removed.
+    pub(in crate::state) fn step(
+        &mut self,
+        index: &mut KvIndex,
+        budget: &mut usize,
+    ) -> Vec<KvRevision> {
+        let mut removed = Vec::new();
+        while *budget > 0 {
+            self.position = match &self.position {
+                Position::Older(from) => self
+                    .sweep_older(index, *from, budget, &mut removed)
+                    .map_or(Position::Newest(Vec::new()), Position::Older),
+                Position::Newest(from) => {
+                    match self.sweep_newest(index, from, budget, &mut removed) {
+                        Some(next) => Position::Newest(next),
+                        None if index.moved_tombstones == self.moved_tombstones => Position::Done,
+                        None => Position::Moved(Bound::Unbounded),
+                    }
+                }
+                Position::Moved(from) => self
+                    .sweep_older(index, *from, budget, &mut removed)
+                    .map_or(Position::Done, Position::Moved),
+                Position::Done => break,
+            };
+        }
+        removed
+    }
+
+    /// Returns where to go on, or `None` at the end.
+    fn sweep_older(
+        &self,
+        index: &mut KvIndex,
+        from: Bound<(u64, KvRevision)>,
+        budget: &mut usize,
+        removed: &mut Vec<KvRevision>,
+    ) -> Option<Bound<(u64, KvRevision)>> {
+        let mut obsolete = Vec::new();
+        let mut next = None;
+        for (place, old) in index.older.range((from, Bound::Unbounded)) {
+            if *budget == 0 {
+                next = Some(Bound::Included(*place));
+                break;
+            }
+            *budget -= 1;
+            if old.is_obsolete(place.1, self.revision) {
+                obsolete.push(*place);
+            }
+        }
+        for place in obsolete {
+            index.older.remove(&place);
+            removed.push(place.1);
+        }
+        next
+    }
+
+    /// Returns the key at which to go on, or `None` at the end.
+    fn sweep_newest(
+        &self,
+        index: &mut KvIndex,
+        from: &[u8],
+        budget: &mut usize,
+        removed: &mut Vec<KvRevision>,
+    ) -> Option<Vec<u8>> {
+        let mut obsolete = Vec::new();
+        let mut next = None;
+        let _ = index.newest.visit_near_tombstones(from, |key, latest| {
+            if *budget == 0 {
+                next = Some(key.to_vec());
+                return ControlFlow::Break(());
+            }
+            *budget -= 1;
+            if latest.is_obsolete(self.revision) {
+                obsolete.push(key.to_vec());
+                removed.push(latest.at);
+            }
+            ControlFlow::Continue(())
+        });
+        for key in obsolete {
+            index.newest.remove(&key);
+        }
+        next
+    }
+}

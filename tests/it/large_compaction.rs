@@ -1,0 +1,90 @@
+//! A compaction of many versions runs beside other requests, and survives a crash.
+
+use crate::client::{Client, block_on};
+use crate::harness::{Cluster, eventually};
+use gatehouse::pb::etcdserverpb as pb;
+
+const KEYS: i64 = 100;
+const ROUNDS: i64 = 500;
+
+/// More than the keys take with one version each, and a small part of what they take with all.
+const COMPACTED_BYTES_MAX: i64 = 50_000;
+
+/// Overwrites all keys again and again, and returns the last revision.
+async fn overwrite(client: &Client) -> i64 {
+    let put = |key| pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+            key: format!("key-{key}").into(),
+            ..Default::default()
+        })),
+    };
+    let txn = pb::TxnRequest {
+        success: (0..KEYS).map(put).collect(),
+        ..Default::default()
+    };
+    let mut revision = 0;
+    for _ in 0..ROUNDS {
+        revision = client
+            .txn(txn.clone())
+            .await
+            .unwrap()
+            .header
+            .unwrap()
+            .revision;
+    }
+    revision
+}
+
+async fn bytes_in_use(client: &Client) -> i64 {
+    let status = client.status(pb::StatusRequest {}).await.unwrap();
+    status.db_size_in_use
+}
+
+#[test]
+fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
+    let cluster = Cluster::start_in_memory(&[]);
+    let client = Client::anonymous(&cluster.members[0].address());
+    block_on(async {
+        let (revision, physical) = (overwrite(&client).await, true);
+        assert!(bytes_in_use(&client).await > 10 * COMPACTED_BYTES_MAX);
+        let mut puts = 0;
+        let writer = async {
+            loop {
+                client.set("other", "value").await.unwrap();
+                puts += 1;
+            }
+        };
+        tokio::select! {
+            biased;
+            done = client.compact(pb::CompactionRequest { revision, physical }) => done.unwrap(),
+            never = writer => never,
+        };
+        assert!(bytes_in_use(&client).await < COMPACTED_BYTES_MAX);
+        assert!(puts >= 5, "{puts} puts during the compaction");
+    });
+}
+
+#[test]
+fn a_member_that_is_killed_during_a_compaction_completes_it_with_the_same_hash() {
+    let mut cluster = Cluster::start_in_memory(&[]);
+    let address = cluster.members[0].address();
+    let hash = async |client: &Client| {
+        let hashed = client.hash_kv(pb::HashKvRequest::default()).await.unwrap();
+        (hashed.hash, hashed.compact_revision)
+    };
+    let before = block_on(async {
+        let client = Client::anonymous(&address);
+        let (revision, physical) = (overwrite(&client).await, false);
+        let compaction = pb::CompactionRequest { revision, physical };
+        client.compact(compaction).await.unwrap();
+        hash(&client).await
+    });
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    cluster.members[0].serves(2);
+    eventually("the end of the compaction", || {
+        let client = Client::anonymous(&address);
+        (block_on(bytes_in_use(&client)) < COMPACTED_BYTES_MAX).then_some(())
+    });
+    assert_eq!(block_on(hash(&Client::anonymous(&address))), before);
+}

@@ -1,0 +1,104 @@
+//! A TCP relay on loopback that delays and throttles what passes through it.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread::{sleep, spawn};
+use std::time::{Duration, Instant};
+
+/// Bytes that a connection sends on a throttled link before the next one has its turn.
+const PACKET_BYTES: usize = 4 << 10;
+
+/// Bytes read at a time on a link without a limit.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Properties of the network in front of a member.
+#[derive(Clone, Copy)]
+pub(crate) struct Link {
+    pub(crate) round_trip: Duration,
+    /// Bandwidth in each direction, shared by all connections.
+    pub(crate) bits_per_second: Option<u32>,
+}
+
+impl Link {
+    pub(crate) fn with_round_trip_ms(ms: u64) -> Link {
+        Link {
+            round_trip: Duration::from_millis(ms),
+            bits_per_second: None,
+        }
+    }
+}
+
+/// Forwards connections to a port on loopback until it is dropped.
+pub(crate) struct Relay {
+    pub(crate) port: u16,
+    stopped: Arc<AtomicBool>,
+}
+
+impl Relay {
+    pub(crate) fn start(target_port: u16, link: Link) -> Relay {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let stopped = Arc::new(AtomicBool::new(false));
+        let is_stopped = Arc::clone(&stopped);
+        let busy_until = [(); 2].map(|()| Arc::new(Mutex::new(Instant::now())));
+        spawn(move || {
+            for client in listener.incoming().flatten() {
+                if is_stopped.load(Ordering::Relaxed) {
+                    return;
+                }
+                let [inbound, outbound] = busy_until.clone();
+                spawn(move || {
+                    // The handshake of TCP takes a round trip.
+                    sleep(link.round_trip);
+                    let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, target_port)) else {
+                        return;
+                    };
+                    let (from, to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
+                    spawn(move || forward(from, to, link, &outbound));
+                    forward(client, server, link, &inbound);
+                });
+            }
+        });
+        Relay { port, stopped }
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.stopped.store(true, Ordering::Relaxed);
+        // Wakes the thread that accepts.
+        let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port));
+    }
+}
+
+/// Copies one direction of a connection until either end closes it.
+fn forward(mut from: TcpStream, mut to: TcpStream, link: Link, busy_until: &Mutex<Instant>) {
+    let _ = to.set_nodelay(true);
+    let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
+    spawn(move || {
+        for (arrival, bytes) in in_transit {
+            sleep(arrival.saturating_duration_since(Instant::now()));
+            if to.write_all(&bytes).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(Shutdown::Both);
+    });
+    let mut buffer = vec![0; link.bits_per_second.map_or(BUFFER_BYTES, |_| PACKET_BYTES)];
+    while let Ok(length @ 1..) = from.read(&mut buffer) {
+        if let Some(rate) = link.bits_per_second {
+            let time = Duration::from_secs(8 * length as u64) / rate;
+            let mut busy_until = busy_until.lock().unwrap();
+            let end = Instant::now().max(*busy_until) + time;
+            *busy_until = end;
+            drop(busy_until);
+            sleep(end.saturating_duration_since(Instant::now()));
+        }
+        let arrival = Instant::now() + link.round_trip / 2;
+        if sent.send((arrival, buffer[..length].to_vec())).is_err() {
+            return;
+        }
+    }
+}

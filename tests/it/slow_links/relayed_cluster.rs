@@ -1,0 +1,134 @@
+//! Members that reach each other through relays, while clients reach them directly. Gatehouse and etcd take the same flags.
+
+use super::relay::{Link, Relay};
+use crate::client::Client;
+use crate::harness::{PATIENCE, free_port};
+use gatehouse::pb::etcdserverpb as pb;
+use std::fs::{self, File};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
+
+/// How a cluster is started.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup {
+    pub(crate) members: usize,
+    pub(crate) link: Link,
+    /// Election timeout; the heartbeat interval is a tenth of it.
+    pub(crate) election_ms: u64,
+    pub(crate) peer_tls: bool,
+}
+
+impl Setup {
+    /// Three members with the default timeouts and without TLS.
+    pub(crate) fn over(link: Link) -> Setup {
+        Setup {
+            members: 3,
+            link,
+            election_ms: 1_000,
+            peer_tls: false,
+        }
+    }
+}
+
+/// A running cluster, which is killed when it is dropped.
+pub(crate) struct RelayedCluster {
+    /// `host:port` of each member, for clients.
+    pub(crate) addresses: Vec<String>,
+    children: Vec<Child>,
+    _relays: Vec<Relay>,
+    directory: TempDir,
+}
+
+impl RelayedCluster {
+    /// Starts the members with `program`, and does not wait for them.
+    pub(crate) fn start(program: fn() -> Command, setup: Setup) -> RelayedCluster {
+        let directory = TempDir::new().unwrap();
+        let scheme = if setup.peer_tls { "https" } else { "http" };
+        let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
+        let ports: Vec<u16> = (0..setup.members).map(|_| free_port()).collect();
+        let relays = ports.iter().map(|port| Relay::start(*port, setup.link));
+        let relays: Vec<Relay> = relays.collect();
+        let all = relays.iter().enumerate();
+        let all: Vec<String> = all
+            .map(|(at, relay)| format!("m{at}={}", url(relay.port)))
+            .collect();
+        let addresses = ports.iter().map(|_| format!("127.0.0.1:{}", free_port()));
+        let addresses: Vec<String> = addresses.collect();
+        let start_member = |at: usize| {
+            let mut command = program();
+            command.current_dir(directory.path()).args([
+                format!("--name=m{at}"),
+                format!("--data-dir=m{at}.data"),
+                format!("--listen-client-urls=http://{}", addresses[at]),
+                format!("--advertise-client-urls=http://{}", addresses[at]),
+                format!("--listen-peer-urls={}", url(ports[at])),
+                format!("--initial-advertise-peer-urls={}", url(relays[at].port)),
+                format!("--initial-cluster={}", all.join(",")),
+                format!("--election-timeout={}", setup.election_ms),
+                format!("--heartbeat-interval={}", setup.election_ms / 10),
+                "--quota-backend-bytes=8000000000".to_owned(),
+            ]);
+            if setup.peer_tls {
+                command.args([
+                    format!("--peer-cert-file={CERTIFICATES}/member.crt"),
+                    format!("--peer-key-file={CERTIFICATES}/member.key"),
+                    format!("--peer-trusted-ca-file={CERTIFICATES}/ca.crt"),
+                ]);
+            }
+            let log = File::create(directory.path().join(format!("m{at}.log"))).unwrap();
+            command.stdout(Stdio::null()).stderr(log).spawn().unwrap()
+        };
+        RelayedCluster {
+            children: (0..setup.members).map(start_member).collect(),
+            addresses,
+            _relays: relays,
+            directory,
+        }
+    }
+
+    pub(crate) fn client(&self, member: usize) -> Client {
+        Client::anonymous(&self.addresses[member])
+    }
+
+    /// Waits until every member serves a linearizable read, and returns the leader's position; `None` after [`PATIENCE`].
+    pub(crate) async fn formed(&self) -> Option<usize> {
+        let start = Instant::now();
+        while start.elapsed() < PATIENCE {
+            if let Some(leader) = self.leader_if_all_serve().await {
+                return Some(leader);
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        None
+    }
+
+    async fn leader_if_all_serve(&self) -> Option<usize> {
+        let mut leader = None;
+        for member in 0..self.addresses.len() {
+            let client = self.client(member);
+            client.get("any").await.ok()?;
+            let status = client.status(pb::StatusRequest {}).await.ok()?;
+            if status.leader == status.header?.member_id {
+                leader = Some(member);
+            }
+        }
+        leader
+    }
+}
+
+impl Drop for RelayedCluster {
+    fn drop(&mut self) {
+        for (at, child) in self.children.iter_mut().enumerate() {
+            // It may have ended already.
+            let _ = child.kill();
+            let _ = child.wait();
+            if std::thread::panicking() {
+                let log = fs::read_to_string(self.directory.path().join(format!("m{at}.log")));
+                eprintln!("---- log of m{at}\n{}", log.unwrap_or_default());
+            }
+        }
+    }
+}
