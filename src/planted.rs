@@ -187,7 +187,7 @@ pub enum Bug {
     /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Noticed by P23.
     CompactionInOneStep,
     /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd #14685).
-    /// Noticed by P9 or P11.
+    /// Noticed by LIN, P9 or P11.
     DefragmentStoresIndexOnly,
     /// After a crash during a compaction, a member takes its revision from the newest version that the compaction keeps alive
     /// (etcd #17780). Noticed by P9, P10 or P11.
@@ -452,7 +452,7 @@ impl Bug {
             Bug::FixedPeerTimeouts => &["P22"],
             Bug::HeartbeatsBehindAppends => &["P22"],
             Bug::CompactionInOneStep => &["P23"],
-            Bug::DefragmentStoresIndexOnly => &["P9", "P11"],
+            Bug::DefragmentStoresIndexOnly => &["LIN", "P9", "P11"],
             Bug::RevisionFromLiveVersions => &["P9", "P10", "P11"],
             Bug::SnapshotStagingKept => &["P9"],
         }

@@ -5,7 +5,6 @@ use crate::relay::Link;
 use crate::relayed_cluster::{RelayedCluster, Setup};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{Channel, ChannelOptions};
 use pb::kv_client::KvClient;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -30,7 +29,7 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let start = Instant::now();
     let before = longest_put(&client, || start.elapsed() >= BASELINE).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
-    let channel = Channel::new(&cluster.addresses[0], ChannelOptions::default());
+    let channel = cluster.channel(0);
     let start = Instant::now();
     let compaction = tokio::spawn(async move {
         let physical = true;

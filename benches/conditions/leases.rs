@@ -4,7 +4,6 @@ use crate::relay::Link;
 use crate::relayed_cluster::{RelayedCluster, Setup};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{Channel, ChannelOptions};
 use pb::lease_client::LeaseClient;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -36,7 +35,7 @@ async fn renew(cluster: &RelayedCluster, member: usize) -> String {
     for &id in &ids {
         requests.send(pb::LeaseKeepAliveRequest { id }).unwrap();
     }
-    let channel = Channel::new(&cluster.addresses[member], ChannelOptions::default());
+    let channel = cluster.channel(member);
     let mut leases = LeaseClient::new(channel);
     let opened = leases.lease_keep_alive(UnboundedReceiverStream::new(outgoing));
     let mut responses = opened.await.unwrap().into_inner();

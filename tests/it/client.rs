@@ -115,8 +115,13 @@ calls! { pb;
 impl Client {
     /// Without a credential.
     pub(crate) fn anonymous(address: &str) -> Client {
+        Client::over(Channel::new(address, ChannelOptions::default()))
+    }
+
+    /// Without a credential, over a given channel.
+    pub(crate) fn over(channel: Channel) -> Client {
         Client {
-            channel: Channel::new(address, ChannelOptions::default()),
+            channel,
             token: None,
         }
     }

@@ -20,8 +20,8 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     }
     let mut open = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
-    // The cluster has formed once it has served a call.
-    let mut has_served = false;
+    // The cluster has formed once a member has served a call of a client.
+    let mut has_served = BTreeSet::new();
     let mut defragmented = BTreeSet::new();
     for Event { at_us, what } in events {
         match what {
@@ -46,11 +46,15 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 }
             }
             What::Return { call, outcome } => {
-                has_served |= matches!(outcome, Outcome::Ok(_));
-                if let Some((member, op)) = open.remove(call)
-                    && is_unanswered(outcome)
-                    && !defragmented.contains(&member)
-                {
+                let Some((member, op)) = open.remove(call) else {
+                    continue;
+                };
+                if matches!(outcome, Outcome::Ok(_)) {
+                    has_served.insert(member);
+                }
+                // `docs/server.md`: "With `--initial-corrupt-check`, a member makes this comparison before it serves clients."
+                let is_starting = plan.cluster.compare_at_start && !has_served.contains(&member);
+                if is_unanswered(outcome) && !is_starting && !defragmented.contains(&member) {
                     let (op, outcome) = (words::describe_op(op), words::outcome(outcome));
                     let sentence = format!(
                         "nothing has failed, yet n{member} did not serve call {call}, {op}: {outcome}"
@@ -63,7 +67,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 leader: leads,
                 ..
             } => {
-                if let Some(former) = leader.filter(|_| has_served) {
+                if let Some(former) = leader.filter(|_| !has_served.is_empty()) {
                     return Some(lost_leader(former, *at_us, maintenance));
                 }
                 leader = if *leads {

@@ -4,6 +4,7 @@ use super::relay::{Link, Relay};
 use crate::client::Client;
 use crate::harness::{PATIENCE, free_port};
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -36,7 +37,7 @@ impl Setup {
 /// A running cluster, which is killed when it is dropped.
 pub(crate) struct RelayedCluster {
     /// `host:port` of each member, for clients.
-    pub(crate) addresses: Vec<String>,
+    addresses: Vec<String>,
     children: Vec<Child>,
     _relays: Vec<Relay>,
     directory: TempDir,
@@ -90,7 +91,16 @@ impl RelayedCluster {
     }
 
     pub(crate) fn client(&self, member: usize) -> Client {
-        Client::anonymous(&self.addresses[member])
+        Client::over(self.channel(member))
+    }
+
+    /// A connection without pings, because etcd disconnects a client that keeps pinging during a long call.
+    pub(crate) fn channel(&self, member: usize) -> Channel {
+        let options = ChannelOptions {
+            keepalive: None,
+            ..ChannelOptions::default()
+        };
+        Channel::new(&self.addresses[member], options)
     }
 
     /// Waits until every member serves a linearizable read, and returns the leader's position; `None` after [`PATIENCE`].

@@ -1,9 +1,8 @@
 //! Clusters whose members are far apart, or have little bandwidth.
 
-use super::steps::{add_client, add_fault, add_small_calls, labelled, put, repeated};
-use super::up_to;
+use super::steps::{add_client, add_fault, add_small_calls, get, labelled, put, repeated, up_to};
 use crate::chance::Rng;
-use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Span};
+use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Span, Step};
 use gatehouse_judge::record::Op;
 
 /// Round trips of up to 600 ms, with slow disks, TLS and comparisons in some plans.
@@ -38,14 +37,15 @@ pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
 pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
     let kbit = rng.between(128, 256);
     plan.network.bandwidth_kbit = Some(kbit);
-    plan.cluster.election_ms = rng.one_of(&[1_000, 1_000, 2_000, 5_000]);
-    let writers = rng.between(1, 3);
-    let busy_ms = rng.between(1_500, 2_000 + plan.cluster.election_ms * 3 / 4);
+    plan.cluster.election_ms = rng.one_of(&[1_000, 1_000, 1_000, 5_000]);
+    let writers = rng.one_of(&[1, 1, 1, 3]);
+    let busy_ms = rng.between(2_200, 2_000 + plan.cluster.election_ms);
     let bytes = usize::try_from(kbit * busy_ms / 8 / writers).expect("less than a megabyte");
     for writer in 1..=writers {
         let name = format!("large-{writer}");
         let step = repeated(put(&name, "v".repeat(bytes)), rng.between(1, 2), 300);
-        add_client(plan, &name, Members::One(rng.between(1, 3)), vec![step]);
+        let steps = vec![Step::plain(get(&name)), step];
+        add_client(plan, &name, Members::One(rng.between(1, 3)), steps);
     }
     add_small_calls(plan, 3, 1_000);
     if rng.chance(0.4) {

@@ -1,9 +1,8 @@
 //! Compaction, defragmentation and snapshots that take long enough for something to happen meanwhile.
 
 use super::steps::{
-    add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated,
+    add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated, up_to,
 };
-use super::up_to;
 use crate::chance::Rng;
 use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Step, Window};
 use gatehouse::window;
@@ -18,8 +17,8 @@ const TIMING_MS: (u64, u64) = (500, 50);
 /// A compaction of more rows than a member handles in an election timeout, beside other calls.
 pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
-    plan.cluster.row_us = Some(up_to(rng.between(4_000, 6_000), 20));
-    let rounds = rng.between(40, 70);
+    plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
+    let rounds = rng.between(70, 90);
     let compact = Op::Compact {
         revision: revision_after(rounds),
     };

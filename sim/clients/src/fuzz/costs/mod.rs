@@ -8,8 +8,9 @@ mod steps;
 use super::cast::{login_as, password};
 use super::profile::Profile;
 use crate::chance::Rng;
-use crate::plan::{Plan, Span, Step};
+use crate::plan::{Plan, Step};
 use gatehouse_judge::record::Op;
+use steps::up_to;
 
 /// Share of the plans whose topic is costs.
 const TOPIC_SHARE: f64 = 0.06;
@@ -70,10 +71,4 @@ fn enable_auth(plan: &mut Plan) {
     for client in &mut plan.clients {
         client.steps.insert(0, Step::plain(login_as("root")));
     }
-}
-
-/// The span from a `divisor`th of `high` to `high`.
-fn up_to(high: u64, divisor: u64) -> Span {
-    let low = high / divisor;
-    Span { low, high }
 }

@@ -89,3 +89,9 @@ pub(super) fn exactly(number: u64) -> Span {
         high: number,
     }
 }
+
+/// The span from a `divisor`th of `high` to `high`.
+pub(super) fn up_to(high: u64, divisor: u64) -> Span {
+    let low = high / divisor;
+    Span { low, high }
+}
