@@ -15,8 +15,8 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// Time for which puts are measured without a compaction, for comparison.
-const BASELINE: Duration = Duration::from_secs(3);
+/// A revision at which the first transaction's versions, and few others, are obsolete.
+const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let setup = Setup {
@@ -26,24 +26,32 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let cluster = RelayedCluster::start(program, setup);
     let client = cluster.client(cluster.formed().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
-    let start = Instant::now();
-    let before = longest_put(&client, || start.elapsed() >= BASELINE).await;
+    // The first sync of the store after the bulk load writes what that load has left in memory, however small the compaction is.
+    let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
-    let channel = cluster.channel(0);
-    let start = Instant::now();
-    let compaction = tokio::spawn(async move {
-        let physical = true;
-        let request = pb::CompactionRequest { revision, physical };
-        KvClient::new(channel).compact(request).await.unwrap();
-    });
-    let during = longest_put(&client, || compaction.is_finished()).await;
-    compaction.await.unwrap();
+    let (longest, duration) = compact(&cluster, revision).await;
     Some(format!(
-        "longest put {:.1} ms ({:.1} ms before); the compaction takes {:.1} s",
-        during.as_secs_f64() * 1e3,
-        before.as_secs_f64() * 1e3,
-        start.elapsed().as_secs_f64()
+        "longest put {:.1} ms in {:.1} s; {:.1} ms in a small compaction right after the load",
+        longest.as_secs_f64() * 1e3,
+        duration.as_secs_f64(),
+        first.as_secs_f64() * 1e3,
     ))
+}
+
+/// Returns the longest put during a physical compaction, and the duration of that compaction.
+async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration) {
+    let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
+    let (start, physical) = (Instant::now(), true);
+    let request = pb::CompactionRequest { revision, physical };
+    let compaction = tokio::spawn(async move { compactor.compact(request).await.unwrap() });
+    let mut longest = Duration::ZERO;
+    while !compaction.is_finished() {
+        let sent = Instant::now();
+        client.set("other", "v").await.unwrap();
+        longest = longest.max(sent.elapsed());
+    }
+    compaction.await.unwrap();
+    (longest, start.elapsed())
 }
 
 /// Writes one writer's share of the versions.
@@ -63,14 +71,4 @@ async fn fill(client: &Client, writer: usize) {
         };
         client.txn(txn).await.unwrap();
     }
-}
-
-async fn longest_put(client: &Client, is_over: impl Fn() -> bool) -> Duration {
-    let mut longest = Duration::ZERO;
-    while !is_over() {
-        let start = Instant::now();
-        client.set("other", "v").await.unwrap();
-        longest = longest.max(start.elapsed());
-    }
-    longest
 }
