@@ -23,6 +23,9 @@ use tokio::sync::oneshot;
 /// A batch of entries that takes longer to apply counts as slow: the default of etcd's `--warning-apply-duration`, for one entry.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
+/// Log entries removed after a batch, besides two for each entry of the batch. Thousands at once would delay the next request.
+const TRUNCATION_STEP: u64 = 250;
+
 /// Answers that become true once the view has been published.
 #[derive(Default)]
 pub(super) struct Done {
@@ -147,18 +150,21 @@ impl Applier {
             self.metrics.slow_applies.add(1);
         }
         log.set_hard_state(hard_state);
-        self.truncate(!done.conf_changes.is_empty(), log, observer)?;
+        let limit = TRUNCATION_STEP + 2 * committed.len() as u64;
+        self.truncate(!done.conf_changes.is_empty(), limit, log, observer)?;
         Ok(done)
     }
 
-    /// Lets go of the log's beginning, if enough has been applied, or the cluster has `grown`.
+    /// Removes up to `limit` entries from the log's beginning, if enough has been applied, or the cluster has `grown`.
     fn truncate(
         &self,
         grown: bool,
+        limit: u64,
         log: &mut Log,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        let Some((gone, term)) = log.truncatable(self.state.meta().applied_index, grown) else {
+        let Some((gone, term)) = log.truncation_step(self.state.meta().applied_index, grown, limit)
+        else {
             return Ok(());
         };
         let first_index = gone.end;
@@ -183,7 +189,7 @@ impl Applier {
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         log.outlive(index);
-        self.truncate(false, log, observer)?;
+        self.truncate(false, u64::MAX, log, observer)?;
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
         self.await_disk(number).await
     }

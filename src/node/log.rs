@@ -154,6 +154,19 @@ impl Log {
         Some((self.first_index..first, term))
     }
 
+    /// The first `limit` entries of [`Log::truncatable`], and the term of the last one. The others remain truncatable.
+    pub(super) fn truncation_step(
+        &mut self,
+        applied: u64,
+        grown: bool,
+        limit: u64,
+    ) -> Option<(Range<u64>, u64)> {
+        let (gone, _) = self.truncatable(applied, grown)?;
+        self.outlived = self.outlived.max(gone.end - 1);
+        let end = gone.end.min(gone.start.saturating_add(limit));
+        Some((gone.start..end, self.term_at(end - 1)?))
+    }
+
     /// The first applied entry that stays for the sake of the log's size, which then is half of what it may be.
     fn first_light(&self, applied: u64) -> u64 {
         let most = BYTES_MIN.max(self.storage.kept_bytes() / SHARE_OF_KEYS);
@@ -526,8 +539,10 @@ mod tests {
         log.outlive(3);
         assert_eq!(truncate(&mut log, 5), Some(1..4));
         assert_eq!(truncate(&mut log, 6), None);
-        // As many as ever go where that is more.
-        assert_eq!(truncate(&mut log, 20), Some(4..16));
+        // As many as ever go where that is more, also after a step that takes only some.
+        assert_eq!(log.truncation_step(20, false, 8), Some((4..12, 1)));
+        log.truncated(12);
+        assert_eq!(truncate(&mut log, 20), Some(12..16));
         assert_eq!(truncate(&mut log, 21), None);
     }
 

@@ -32,7 +32,7 @@ pub use address::{address_in, addresses_in};
 pub use blocking::blocking;
 pub(crate) use cost::charge_rows;
 #[cfg(simulated)]
-pub use cost::{limit_bandwidth, set_row_costs};
+pub use cost::{limit_bandwidth, set_connect_time, set_row_costs};
 pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};

@@ -32,9 +32,6 @@ const SAME_INDEX_MS: u64 = 60_000;
 /// Time after which a single call is repeated.
 const CALL_MS: u64 = 2_000;
 
-/// Longest mean round trip that the limits above include, milliseconds.
-const INCLUDED_ROUND_TRIP_MS: u64 = 100;
-
 /// Round trips, each with a sync, of a login and a write on a new connection to a follower.
 const CALL_ROUND_TRIPS: u64 = 8;
 
@@ -54,8 +51,8 @@ struct Limits {
 
 impl Limits {
     fn of(plan: &Plan) -> Limits {
-        let latency = plan.network.latency_ms;
-        let is_far = latency.low + latency.high > INCLUDED_ROUND_TRIP_MS;
+        // The constants include the round trips of a local network.
+        let is_far = plan.long_round_trip_ms().is_some();
         let round_trip = plan.sync_ms() + if is_far { plan.round_trip_ms() } else { 0 };
         // A member may have to fetch everything, in a snapshot whose parts take a round trip each, apply it, and compact it.
         let work = plan.total_work();

@@ -1,15 +1,15 @@
-//! Virtual time for work that is free in a simulation unless a plan says otherwise: bytes on a link and rows that a member
-//! touches. In a real build the work takes its own time, and everything here compiles to nothing.
+//! Virtual time for work that is free in a simulation unless a plan says otherwise: TCP handshakes, bytes on a link and rows that
+//! a member touches. In a real build the work takes its own time, and everything here compiles to nothing.
 
 #[cfg(simulated)]
 mod link;
 
 #[cfg(not(simulated))]
-pub(crate) use real::{Socket, charge_rows, socket};
+pub(crate) use real::{Socket, charge_connect, charge_rows, socket};
 #[cfg(simulated)]
-pub(crate) use simulated::{Socket, charge_rows, socket};
+pub(crate) use simulated::{Socket, charge_connect, charge_rows, socket};
 #[cfg(simulated)]
-pub use simulated::{limit_bandwidth, set_row_costs};
+pub use simulated::{limit_bandwidth, set_connect_time, set_row_costs};
 
 #[cfg(not(simulated))]
 mod real {
@@ -20,13 +20,16 @@ mod real {
     }
 
     #[inline(always)]
+    pub(crate) async fn charge_connect() {}
+
+    #[inline(always)]
     pub(crate) async fn charge_rows(_member_id: u64, _rows: usize) {}
 }
 
 #[cfg(simulated)]
 mod simulated {
     use super::link::{Link, Throttled};
-    use std::cell::RefCell;
+    use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
     use std::time::Duration;
@@ -37,6 +40,7 @@ mod simulated {
 
     thread_local! {
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), Link>> = RefCell::default();
+        static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
     }
 
@@ -46,6 +50,19 @@ mod simulated {
     /// If `bytes_per_second` is 0.
     pub fn limit_bandwidth(from: IpAddr, to: IpAddr, bytes_per_second: u64) {
         LINKS.with_borrow_mut(|links| links.insert((from, to), Link::new(bytes_per_second)));
+    }
+
+    /// Sets the duration of every TCP handshake, which the simulated network completes at once.
+    pub fn set_connect_time(time: Duration) {
+        CONNECT_TIME.set(time);
+    }
+
+    /// Waits for as long as a TCP handshake takes.
+    pub(crate) async fn charge_connect() {
+        let time = CONNECT_TIME.get();
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
     }
 
     /// Sets the CPU time for one row, for the members with the ids 1, 2 and so on. Higher ids wrap around.

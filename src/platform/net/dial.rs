@@ -3,7 +3,7 @@
 use super::idle_timeout::IdleTimeout;
 use super::severable::{Knife, Severable};
 use super::{ClientTls, Executor, Io, Keepalive, MAX_CONCURRENT_STREAMS, Timer};
-use crate::platform::cost::socket;
+use crate::platform::cost::{charge_connect, socket};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
@@ -51,6 +51,7 @@ pub(super) async fn dial(
     tls: Option<&ClientTls>,
 ) -> Result<Connection, Status> {
     let connect = async {
+        charge_connect().await;
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok::<_, std::io::Error>(stream)

@@ -16,6 +16,9 @@ const QUEUEING_MS: u64 = 40;
 /// Least that a link must carry in one heartbeat interval, bits.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
+/// Longest mean round trip of a network that counts as local, milliseconds.
+const LOCAL_ROUND_TRIP_MS: u64 = 100;
+
 /// An amount of work for a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -69,6 +72,12 @@ impl Plan {
     pub fn round_trip_ms(&self) -> u64 {
         let queueing = self.network.bandwidth_kbit.map_or(0, |_| QUEUEING_MS);
         2 * self.network.latency_ms.high + queueing
+    }
+
+    /// Mean round trip in milliseconds, unless the network is a local one.
+    pub fn long_round_trip_ms(&self) -> Option<u64> {
+        let latency = self.network.latency_ms;
+        Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)
     }
 
     /// Longest sync that the plan asks for, milliseconds; 0 for ordinary disks.

@@ -1,6 +1,6 @@
-//! Installs a plan's bandwidth and CPU time in the simulation that runs on this thread.
+//! Installs a plan's handshake time, bandwidth and CPU time in the simulation that runs on this thread.
 
-use gatehouse::platform::{limit_bandwidth, set_row_costs};
+use gatehouse::platform::{limit_bandwidth, set_connect_time, set_row_costs};
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::Plan;
 use std::net::IpAddr;
@@ -8,6 +8,9 @@ use std::time::Duration;
 
 /// Installs the costs for the members at `addresses`, before they boot.
 pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
+    if let Some(ms) = plan.long_round_trip_ms() {
+        set_connect_time(Duration::from_millis(ms));
+    }
     if let Some(kbit) = plan.network.bandwidth_kbit {
         for from in addresses {
             for to in addresses {
