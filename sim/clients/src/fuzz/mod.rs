@@ -74,8 +74,7 @@ pub fn plan(profile: Profile, seed: u64) -> Plan {
     let rng = &mut generator(profile, seed, Part::Costs);
     if costs::is_topic(profile, rng) {
         let frame = empty(profile, seed, Cluster::default(), Network::default());
-        let liveness = Some(liveness());
-        return costs::plan(Plan { liveness, ..frame }, rng);
+        return costs::plan(frame, liveness(), rng);
     }
     let mut plan = plan_without_costs(profile, seed);
     costs::add_moderate(&mut plan, rng);

@@ -8,7 +8,7 @@ mod steps;
 use super::cast::{login_as, password};
 use super::profile::Profile;
 use crate::chance::Rng;
-use crate::plan::{Plan, Step};
+use crate::plan::{Liveness, Plan, Step};
 use gatehouse_judge::record::Op;
 use steps::up_to;
 
@@ -32,8 +32,8 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills an empty plan.
-pub(super) fn plan(mut plan: Plan, rng: &mut Rng) -> Plan {
+/// Fills an empty plan. `liveness` is for those that switch authentication on.
+pub(super) fn plan(mut plan: Plan, liveness: Liveness, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
         1..=3 => links::long(&mut plan, rng),
         4 | 5 => links::narrow(&mut plan, rng),
@@ -44,6 +44,7 @@ pub(super) fn plan(mut plan: Plan, rng: &mut Rng) -> Plan {
     }
     if rng.chance(0.5) {
         enable_auth(&mut plan);
+        plan.liveness = Some(liveness);
     }
     let cluster = &mut plan.cluster;
     cluster.heartbeat_ms = cluster.heartbeat_ms.max(cluster.election_ms / 10);
