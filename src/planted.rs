@@ -180,11 +180,31 @@ pub enum Bug {
     RequestOptionsC,
     /// A progress notification names the next revision instead of the last one. Noticed by P11.
     RequestOptionsD,
+    /// A member that restarts answers from its store before it has applied its log. Noticed by P4.
+    ServesWhileStartingA,
+    /// A member without data answers from the empty state before it has caught up. Noticed by P4.
+    ServesWhileStartingB,
+    /// A watch gets progress notifications below its start revision. Noticed by P11.
+    ProgressBelowStart,
+    /// Each renewal on a keep-alive stream waits for the commit of the previous one. Noticed by P21.
+    KeepAlivesOneAtATime,
+    /// After a snapshot, a watch gets events from before its start revision (etcd #15271). Noticed by P11.
+    WatchGoesBack,
+    /// A watch gets the second change of a transaction twice (etcd #17247). Noticed by P11.
+    WatchEventDuplicated,
+    /// A watch whose queue is full loses the change instead of reading it from the store (etcd #17529). Noticed by P11.
+    WatchEventStarved,
+    /// A transaction that writes is not refused for a read at a compacted revision (etcd #18667). Noticed by P1.
+    CompactedReadInTxn,
+    /// A watch goes on after a snapshot that hides a revocation and a later grant. Noticed by P13.
+    WatchSurvivesSnapshot,
+    /// A waiter's key stays if its token expires between the proposal of the deletion and its apply. Noticed by P19.
+    LockCleanupGivesUp,
 }
 
 impl Bug {
     /// Every switch, in the order of the kill table.
-    pub const ALL: [Bug; 78] = [
+    pub const ALL: [Bug; 88] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -263,9 +283,20 @@ impl Bug {
         Bug::RequestOptionsB,
         Bug::RequestOptionsC,
         Bug::RequestOptionsD,
+        Bug::ServesWhileStartingA,
+        Bug::ServesWhileStartingB,
+        Bug::ProgressBelowStart,
+        Bug::KeepAlivesOneAtATime,
+        Bug::WatchGoesBack,
+        Bug::WatchEventDuplicated,
+        Bug::WatchEventStarved,
+        Bug::CompactedReadInTxn,
+        Bug::WatchSurvivesSnapshot,
+        Bug::LockCleanupGivesUp,
     ];
 
     /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
+    #[expect(clippy::too_many_lines, reason = "one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
             Bug::AuthnChangepwToctouA => "authn-changepw-toctou/a",
@@ -346,6 +377,16 @@ impl Bug {
             Bug::RequestOptionsB => "request-options/b",
             Bug::RequestOptionsC => "request-options/c",
             Bug::RequestOptionsD => "request-options/d",
+            Bug::ServesWhileStartingA => "serves-while-starting/a",
+            Bug::ServesWhileStartingB => "serves-while-starting/b",
+            Bug::ProgressBelowStart => "progress-below-start",
+            Bug::KeepAlivesOneAtATime => "keep-alives-one-at-a-time",
+            Bug::WatchGoesBack => "watch-goes-back",
+            Bug::WatchEventDuplicated => "watch-event-duplicated",
+            Bug::WatchEventStarved => "watch-event-starved",
+            Bug::CompactedReadInTxn => "compacted-read-in-txn",
+            Bug::WatchSurvivesSnapshot => "watch-survives-snapshot",
+            Bug::LockCleanupGivesUp => "lock-cleanup-gives-up",
         }
     }
 
@@ -401,7 +442,7 @@ impl Bug {
             Bug::PrevKvUnguardedA => &["P2", "P12"],
             Bug::PrevKvUnguardedB => &["P2", "P14"],
             Bug::InternalOpIdentityMixed => &["P9"],
-            Bug::WatchSurvivesRevocation => &["P13"],
+            Bug::WatchSurvivesRevocation | Bug::WatchSurvivesSnapshot => &["P13"],
             Bug::WatchRangeRewritten => &["P13", "P14"],
             Bug::SharedIdentitySlotB => &["P8"],
             Bug::LockForWhoeverWakes | Bug::LockKeyStays | Bug::ElectedForEver => &["P19"],
@@ -414,13 +455,20 @@ impl Bug {
             Bug::VoteNotStored => &["P11"],
             Bug::ForwardedInAnyTerm => &["P11"],
             Bug::LeaderReadsAlone => &["LIN", "P2", "P3"],
-            Bug::LockOutlivesPermission => &["P19"],
+            Bug::LockOutlivesPermission | Bug::LockCleanupGivesUp => &["P19"],
             Bug::CompactionTooFar => &["LIN", "P4"],
             Bug::RequestOptionsA => &["LIN", "P1", "P4"],
             Bug::RequestOptionsB => &["P12", "P14"],
             Bug::RequestOptionsC => &["P11"],
             Bug::RequestOptionsD => &["P11"],
             Bug::JournalTornTailKept => &["P9", "P11"],
+            Bug::ServesWhileStartingA | Bug::ServesWhileStartingB => &["P4"],
+            Bug::ProgressBelowStart
+            | Bug::WatchGoesBack
+            | Bug::WatchEventDuplicated
+            | Bug::WatchEventStarved => &["P11"],
+            Bug::KeepAlivesOneAtATime => &["P21"],
+            Bug::CompactedReadInTxn => &["P1"],
         }
     }
 

@@ -24,6 +24,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.share }}/4"
       - uses: actions/upload-artifact@v4
         if: always()
@@ -32,6 +35,7 @@ jobs:
           path: |
             reports/nightly
             scenarios/found
+            target/robustness
           retention-days: 30
 
   # The programs as a stranger installs them, and the .deb.

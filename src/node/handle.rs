@@ -6,6 +6,7 @@ use super::event::Event;
 use super::lease::LeaseClock;
 use super::proposal::stage::Stage;
 use super::proposal::{Outcome, Proposal, RequestIds};
+use super::startup::Startup;
 use super::token::uses::TokenUses;
 use super::versions::{is_early, needed};
 use super::{NodeStatus, View, Watches};
@@ -44,6 +45,7 @@ struct Shared {
     view: Watched<Arc<View>>,
     status: watch::Receiver<NodeStatus>,
     common: Common,
+    startup: Startup,
     proposals: Semaphore,
     reads: Semaphore,
 }
@@ -134,6 +136,7 @@ impl Node {
         view: Watched<Arc<View>>,
         status: watch::Receiver<NodeStatus>,
         common: Common,
+        startup: Startup,
     ) -> Node {
         Node {
             shared: Arc::new(Shared {
@@ -143,6 +146,7 @@ impl Node {
                 view,
                 status,
                 common,
+                startup,
                 proposals: Semaphore::new(PROPOSALS_WAITING_MAX),
                 reads: Semaphore::new(READS_WAITING_MAX),
             }),
@@ -223,7 +227,9 @@ impl Node {
     /// Those of [`Node::read_index`], and [`NodeError::WaitTimeout`].
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
         let index = self.read_index(deadline).await?;
-        self.wait_applied(index, deadline).await
+        let view = self.wait_applied(index, deadline).await?;
+        self.shared.startup.finish();
+        Ok(view)
     }
 
     /// As [`Node::barrier`], but the only member of a cluster does not wake its event loop: nobody else can have acknowledged
@@ -237,6 +243,31 @@ impl Node {
             return self.barrier(deadline).await;
         }
         self.wait_applied(index, deadline).await
+    }
+
+    /// Whether the member may answer from its own state (see [`Startup`]). Once true, it stays true.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        let startup = &self.shared.startup;
+        if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
+            startup.finish();
+        }
+        startup.is_finished()
+    }
+
+    /// Waits until [`Node::has_caught_up`].
+    ///
+    /// # Errors
+    /// Those of [`Node::barrier`].
+    pub(crate) async fn wait_until_caught_up(&self, deadline: Instant) -> Result<(), NodeError> {
+        let startup = &self.shared.startup;
+        let replayed = self.view_that(|view| startup.has_replayed(view, self.config()));
+        tokio::select! {
+            biased;
+            view = replayed => view.ok_or(NodeError::Stopped)?,
+            view = self.barrier(deadline) => view?,
+        };
+        startup.finish();
+        Ok(())
     }
 
     /// One shared ReadIndex, without the wait: the cluster's commit index at some moment during the call.

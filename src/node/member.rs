@@ -15,6 +15,7 @@ use super::peer::Peers;
 use super::proposal::Proposals;
 use super::snapshot::inbox::Inbox;
 use super::snapshot::offers::Offers;
+use super::startup::Startup;
 use super::ticker::Ticker;
 use super::token::TokenKeeper;
 use super::versions::keeper::VersionKeeper;
@@ -114,7 +115,7 @@ impl Member {
         let mut peers = Peers::new(&config, to_peers.clone(), events.clone(), &clock, &common);
         peers.follow(state.members());
         peers.cluster_has(state.version());
-        let (status, status_readers) = watch::channel(NodeStatus {
+        let (status, readers) = watch::channel(NodeStatus {
             leader: 0,
             term: raft.raft.term,
             last_index: loaded.last_index,
@@ -159,7 +160,8 @@ impl Member {
             later: Later::default(),
         };
         let peers = PeerService::new(&config, viewers.clone(), &common, events.clone());
-        let node = Node::new(config, observer, events, viewers, status_readers, common);
+        let startup = Startup::new(loaded.last_index);
+        let node = Node::new(config, observer, events, viewers, readers, common, startup);
         Ok(Member {
             comparison: Comparison::new(node.clone(), to_peers),
             compaction: Compaction::new(node.clone(), clock),

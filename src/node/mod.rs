@@ -22,6 +22,7 @@ mod opening;
 mod peer;
 mod proposal;
 mod snapshot;
+mod startup;
 mod ticker;
 mod token;
 mod versions;

@@ -24,7 +24,10 @@ pub(super) async fn for_others(
     told: Told<'_>,
 ) -> Result<Option<(Ports, Doors)>, ServerError> {
     let (reason, known_reason) = watched(String::new());
-    let (to_peers, to_clients) = (blank_answers(config.cluster_id), api::waiting(known_reason));
+    let (to_peers, to_clients) = (
+        blank_answers(config.cluster_id),
+        api::waiting(known_reason, age.version),
+    );
     let for_peers = |secure| peer_options(tls.peers.clone().filter(|_| secure));
     let for_clients = |secure| ServeOptions {
         tls: tls.clients.clone().filter(|_| secure),

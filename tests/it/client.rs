@@ -197,10 +197,21 @@ impl Client {
         &self,
         id: i64,
     ) -> Result<pb::LeaseKeepAliveResponse, Status> {
-        let message = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+        first(self.keep_alive_stream(vec![id]).await?).await
+    }
+
+    /// Sends renewals of all these leases on one stream.
+    pub(crate) async fn keep_alive_stream(
+        &self,
+        ids: Vec<i64>,
+    ) -> Result<tonic::Streaming<pb::LeaseKeepAliveResponse>, Status> {
+        let messages =
+            tokio_stream::iter(ids.into_iter().map(|id| pb::LeaseKeepAliveRequest { id }));
         let mut client = LeaseClient::new(self.channel.clone());
-        let answers = client.lease_keep_alive(self.request(message)).await?;
-        first(answers.into_inner()).await
+        Ok(client
+            .lease_keep_alive(self.request(messages))
+            .await?
+            .into_inner())
     }
 
     /// Opens a watch; gives the first answer, and leaves.

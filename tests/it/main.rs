@@ -118,6 +118,14 @@ mod service;
 #[cfg(not(simulated))]
 mod first_start;
 
+/// Members that are called while they restart or join.
+#[cfg(not(simulated))]
+mod startup;
+
+/// Progress notifications and keep-alives on shared streams.
+#[cfg(not(simulated))]
+mod streams;
+
 /// Stores that earlier versions wrote.
 #[cfg(not(simulated))]
 mod earlier_stores;

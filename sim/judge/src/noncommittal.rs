@@ -22,13 +22,16 @@ const BAD_FORM: [&str; 6] = [
     "request is too large",
 ];
 
-/// What a member says that has no vote yet.
-const LEARNER: &str = "rpc not supported for learner";
+/// Refusal of a learner. Whether the member was one is checked with its status.
+pub(crate) const LEARNER: &str = "rpc not supported for learner";
 
 /// What somebody is told whose key is gone from a queue. Whether that was right is asked where queues are looked at.
-const OUT_OF_QUEUE: [&str; 2] = ["mutex: session is expired", NOT_LEADER];
+const OUT_OF_QUEUE: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
 
-/// The second, which elections have.
+/// Error of a waiter whose key has been deleted.
+pub(crate) const SESSION_EXPIRED: &str = "mutex: session is expired";
+
+/// Error of a client that proclaims a value and does not lead.
 pub(crate) const NOT_LEADER: &str = "election: not leader";
 
 /// Whether a refusal says nothing about any state: it is about the request's form, or the cluster could not, now.

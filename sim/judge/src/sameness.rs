@@ -13,7 +13,15 @@ pub(crate) fn is_same(op: &Op, told: &Reply, right: &Reply) -> bool {
         | Op::Delete { .. }
         | Op::Txn { .. } => told.revision == right.revision && has_same_content(told, right),
         // What it was told after its creation is judged with the open watches.
-        Op::WatchWith { .. } => told.revision == right.revision,
+        Op::WatchWith { .. } | Op::Status {} => told.revision == right.revision,
+        // Its leaders are judged with the other observers.
+        Op::Observe { .. } => true,
+        // Histories of earlier releases name no members, and the search from clients' calls alone knows none.
+        Op::MemberList { serializable }
+            if right.names.is_empty() || told.names.is_empty() && !serializable =>
+        {
+            told.revision == 0 || told.revision == right.revision
+        }
         _ => {
             let is_same_revision = told.revision == 0 || told.revision == right.revision;
             is_same_revision && has_same_content(told, right)

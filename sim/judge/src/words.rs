@@ -58,7 +58,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Compact { .. } => "compact",
         Op::AlarmRaise { .. } => "alarm-raise",
         Op::AlarmDisarm { .. } => "alarm-disarm",
-        Op::MemberList {} => "member-list",
+        Op::MemberList { .. } => "member-list",
         Op::Alarms {} => "alarms",
         Op::MoveLeader { .. } => "move-leader",
         Op::Defragment {} => "defragment",
@@ -68,6 +68,10 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::GetWith { .. } => "get-with",
         Op::WatchWith { .. } => "watch-with",
         Op::Leader { .. } => "leader",
+        Op::Observe { .. } => "observe",
+        Op::Status {} => "status",
+        Op::Snapshot {} => "snapshot",
+        Op::Health { .. } => "health",
     }
 }
 
@@ -130,7 +134,11 @@ fn subject(op: &Op) -> String {
             let local = if op.is_local() { "serializable " } else { "" };
             format!("{local}{kind} {}", range(key, range_end))
         }
-        Op::Leader { name } => format!("{kind} of {}", name.escape_debug()),
+        Op::Health { probe } => format!("{kind} by {}", json!(probe).as_str().unwrap_or_default()),
+        Op::MemberList { serializable: true } => format!("serializable {kind}"),
+        Op::Leader { name } | Op::Observe { name, .. } => {
+            format!("{kind} of {}", name.escape_debug())
+        }
         Op::Delete { key, range_end, .. }
         | Op::Watch { key, range_end, .. }
         | Op::WatchWith { key, range_end, .. } => {
@@ -168,8 +176,10 @@ fn subject(op: &Op) -> String {
         | Op::UserList {}
         | Op::RoleList {}
         | Op::Leases {}
-        | Op::MemberList {}
+        | Op::MemberList { .. }
         | Op::Alarms {}
+        | Op::Status {}
+        | Op::Snapshot {}
         | Op::Defragment {} => kind.to_owned(),
     }
 }

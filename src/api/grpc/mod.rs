@@ -11,6 +11,7 @@ pub(super) use status::http_status;
 use super::service::Api;
 use super::service::call::{Call, Failure, Presented};
 use super::service::error::ApiError;
+use super::service::keep_alive::renewals;
 use super::service::watch::{Answer, Reason, Session};
 use crate::metrics::Method;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
@@ -90,9 +91,9 @@ fn refusal(failure: Failure) -> Status {
 }
 
 /// Begins a stream that lasts.
-fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call, Status> {
+async fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call, Status> {
     let call = api.begin(rpc, presented);
-    match api.admit(&call) {
+    match api.admit(&call).await {
         Ok(()) => Ok(call),
         Err(error) => finish(api, &call, Err(error)),
     }
@@ -123,7 +124,7 @@ macro_rules! unary_service {
                 const _: Gate = Gate::of($rpc);
                 let handling = begun(&self.0, method!($pb::$server, $rpc), &request);
                 let call = self.0.begin($rpc, presented(&request));
-                let answer = match self.0.admit(&call) {
+                let answer = match self.0.admit(&call).await {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
                     Err(error) => Err(error),
                 };
@@ -151,7 +152,7 @@ unary_service!(KvService, pb::kv_server::Kv {
         let handling = begun(&self.0, method!(pb::kv_server, "RangeStream"), &request);
         let opened = async || -> Result<Response<Self::RangeStreamStream>, Status> {
             let api = Arc::clone(&self.0);
-            let call = open(&api, "RangeStream", presented(&request))?;
+            let call = open(&api, "RangeStream", presented(&request)).await?;
             let parts = api.range_stream(&call, request.into_inner()).await;
             let parts = finish(&api, &call, parts)?;
             let answers = parts.map(move |part| {
@@ -181,7 +182,7 @@ impl pb::watch_server::Watch for WatchService {
         let handling = begun(&self.0, method!(pb::watch_server, "Watch"), &request);
         let opened = async || -> Result<Response<Self::WatchStream>, Status> {
             let presented = presented(&request);
-            let call = open(&self.0, "Watch", presented.clone())?;
+            let call = open(&self.0, "Watch", presented.clone()).await?;
             let messages = unfold(Some(request.into_inner()), |messages| async move {
                 let Some(mut messages) = messages else {
                     return pending().await;
@@ -239,21 +240,9 @@ unary_service!(LeaseService, pb::lease_server::Lease {
         let handling = begun(&self.0, method!(pb::lease_server, "LeaseKeepAlive"), &request);
         let opened = async || -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
             let presented = presented(&request);
-            let opened = open(&self.0, "LeaseKeepAlive", presented.clone())?;
-            let messages = request.into_inner();
-            let api = Arc::clone(&self.0);
-            // Each message is a call of its own, with the credential that opened the stream; the first refusal ends it.
-            let answers = try_unfold(messages, move |mut messages| {
-                let (api, presented) = (Arc::clone(&api), presented.clone());
-                async move {
-                    let Some(message) = messages.message().await? else {
-                        return Ok(None);
-                    };
-                    let call = api.begin("LeaseKeepAlive", presented);
-                    let answer = api.lease_keep_alive(&call, message).await;
-                    Ok(Some((finish(&api, &call, answer)?, messages)))
-                }
-            });
+            let opened = open(&self.0, "LeaseKeepAlive", presented.clone()).await?;
+            // The first error ends the stream.
+            let answers = renewals(Arc::clone(&self.0), presented, request.into_inner(), refusal);
             let answers = lasting(&self.0, opened.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))
         };
@@ -280,7 +269,7 @@ unary_service!(ElectionService, v3electionpb::election_server::Election {
     ) -> Result<Response<Self::ObserveStream>, Status> {
         let handling = begun(&self.0, method!(v3electionpb::election_server, "Observe"), &request);
         let opened = async || -> Result<Response<Self::ObserveStream>, Status> {
-            let call = open(&self.0, "Observe", presented(&request))?;
+            let call = open(&self.0, "Observe", presented(&request)).await?;
             let observation = self.0.observe(&call, request.into_inner()).await;
             let observation = finish(&self.0, &call, observation)?;
             let answers = try_unfold(observation, |mut observation| async move {
@@ -340,7 +329,7 @@ unary_service!(MaintenanceService, pb::maintenance_server::Maintenance {
         let handling = begun(&self.0, method!(pb::maintenance_server, "Snapshot"), &request);
         let opened = async || -> Result<Response<Self::SnapshotStream>, Status> {
             let api = Arc::clone(&self.0);
-            let call = open(&api, "Snapshot", presented(&request))?;
+            let call = open(&api, "Snapshot", presented(&request)).await?;
             let pieces = api.snapshot(&call, request.into_inner()).await;
             let pieces = finish(&api, &call, pieces)?;
             let call = Arc::new(call);

@@ -59,6 +59,10 @@ fn refusal(error: &ApiError) -> Option<Refusal> {
         ApiError::Password(PasswordError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
         }
+        ApiError::WatchInterrupted => Some((
+            Code::Unavailable,
+            "etcdserver: watch interrupted by a snapshot with auth changes; open it again",
+        )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,
             "etcdserver: rpc not supported for learner",

@@ -3,6 +3,7 @@
 use super::answer::{json, plain, unknown};
 use crate::api::service::Api;
 use crate::api::service::health::{Check, Probe};
+use crate::api::service::startup::STARTING;
 use crate::state::Alarm;
 use axum::Router;
 use axum::extract::{Path, RawQuery, State};
@@ -51,14 +52,18 @@ async fn health(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
 }
 
 async fn unhealthy(api: &Api, query: &Query) -> Result<(), String> {
+    let has_caught_up = api.has_caught_up();
     for (alarm, name) in [(Alarm::NoSpace, "NOSPACE"), (Alarm::Corrupt, "CORRUPT")] {
-        if api.sounds(alarm) && !query.has("exclude", Some(name)) {
+        if has_caught_up && api.sounds(alarm) && !query.has("exclude", Some(name)) {
             return Err(format!("ALARM {name}"));
         }
     }
     let serializable = query.has("serializable", Some("true"));
     if !serializable && !api.has_leader() {
         return Err("RAFT NO LEADER".to_owned());
+    }
+    if !has_caught_up {
+        return Err(format!("RANGE ERROR:{STARTING}"));
     }
     let read = match serializable {
         true => Check::SerializableRead,

@@ -1,8 +1,9 @@
 //! What clients hear from a member that waits for others before its first start: that it lives, and why it does not serve.
 
-use super::answer::{json, plain};
+use super::answer::{self, json, plain};
 use super::gateway;
 use crate::platform::Watched;
+use crate::state::Version;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
@@ -11,8 +12,10 @@ use http::{StatusCode, header};
 use tonic::Status;
 
 /// The answers; `reason` says for whom the member waits.
-pub(crate) fn waiting(reason: Watched<String>) -> Router {
+pub(crate) fn waiting(reason: Watched<String>, own: Version) -> Router {
     Router::new()
+        .route("/version", any(async move || version(own)))
+        .route("/metrics", any(metrics))
         .route("/livez", any(live))
         .route("/health", any(health))
         .fallback(refusal)
@@ -21,6 +24,21 @@ pub(crate) fn waiting(reason: Watched<String>) -> Router {
 
 async fn live() -> Response {
     plain(StatusCode::OK, "ok\n")
+}
+
+/// The cluster's version is unknown so far; `not_decided` is etcd's word for that.
+fn version(own: Version) -> Response {
+    let versions = serde_json::json!({
+        "etcdserver": own.etcd(),
+        "etcdcluster": "not_decided",
+        "gatehouseserver": own.to_string(),
+    });
+    json(StatusCode::OK, &versions)
+}
+
+/// The one metric that alerts need from a member that has no store yet.
+async fn metrics() -> Response {
+    answer::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }
 
 async fn health(State(reason): State<Watched<String>>) -> Response {

@@ -98,6 +98,9 @@ pub(crate) enum ApiError {
     /// A call that no learner answers.
     #[error("rpc not supported for learner")]
     Learner,
+    /// The member installed a snapshot with auth changes under an open watch. Clients resume it, which checks the permission again.
+    #[error("watch interrupted by a snapshot with auth changes; open it again")]
+    WatchInterrupted,
     /// A login at a member that verifies signed tokens and cannot sign one.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,

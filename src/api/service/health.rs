@@ -2,6 +2,7 @@
 //! anything.
 
 use super::Api;
+use super::startup::STARTING;
 use crate::metrics::CheckResults;
 use crate::node::View;
 use crate::pb::etcdserverpb as pb;
@@ -75,13 +76,17 @@ impl Api {
         self.health_checks.all.add(is_well);
     }
 
-    /// Whether calls are served: not while the store is built anew, if the member was told to say so.
+    /// Whether calls are served: not before the member has caught up, and not during a defragmentation if it was told to say so.
     pub(in crate::api) fn is_serving(&self) -> bool {
-        !(self.yields_to_defragment && self.node.defragments().get())
+        self.has_caught_up() && !(self.yields_to_defragment && self.node.defragments().get())
     }
 
     /// Waits until whether calls are served is not what the caller was `told`; `None` if the member ends before.
     pub(in crate::api) async fn serving_other_than(&self, told: Option<bool>) -> Option<bool> {
+        if told.is_none() && !self.has_caught_up() {
+            return Some(false);
+        }
+        self.caught_up().await?;
         let yields = self.yields_to_defragment;
         let is_news = |defragments: &bool| Some(!(yields && *defragments)) != told;
         let defragments = self.node.defragments().wait_for(is_news).await?;
@@ -93,7 +98,13 @@ impl Api {
     /// # Errors
     /// What is wrong.
     pub(in crate::api) async fn probe(&self, probe: Probe, check: Check) -> Result<(), String> {
-        let result = self.check(check).await;
+        // A linearizable read waits for the member to catch up by itself; a restart would not help a member that waits.
+        let result =
+            if probe == Probe::Ready && check != Check::LinearizableRead && !self.has_caught_up() {
+                Err(STARTING.to_owned())
+            } else {
+                self.check(check).await
+            };
         self.results(probe, check).add(result.is_ok());
         result
     }

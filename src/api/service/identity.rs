@@ -159,7 +159,11 @@ impl Api {
 
     /// Tells the observer that a call is decided in `view`.
     pub(in crate::api) fn served(&self, call: &Call, view: &View) {
-        let index = view.state.meta().applied_index;
+        self.served_at(call, view.applied_index());
+    }
+
+    /// Tells the observer that a call is decided in the state at `index`.
+    pub(super) fn served_at(&self, call: &Call, index: u64) {
         self.node.observer().observe(Observed::Served {
             call: call.id(),
             index,

@@ -15,16 +15,17 @@ use tokio::time::sleep;
 const LOOKS: u32 = 3;
 
 impl Api {
-    /// Refuses a call that this member cannot serve now.
+    /// Holds a call while the member starts, and refuses one that it cannot serve now. Every v3 call passes here first.
     ///
     /// # Errors
-    /// [`ApiError::Learner`], [`NodeError::NoLeader`].
-    pub(in crate::api) fn admit(&self, call: &Call) -> Result<(), ApiError> {
-        if self.is_learner() && !matches!(call.rpc(), "Status" | "Range" | "RangeStream") {
-            return Err(ApiError::Learner);
-        }
+    /// [`ApiError::Learner`], [`NodeError::NoLeader`], and those of [`Api::hold_until_caught_up`].
+    pub(in crate::api) async fn admit(&self, call: &Call) -> Result<(), ApiError> {
         if call.needs_leader() && !self.has_leader() {
             return Err(NodeError::NoLeader.into());
+        }
+        self.hold_until_caught_up(call.deadline()).await?;
+        if self.is_learner() && !matches!(call.rpc(), "Status" | "Range" | "RangeStream") {
+            return Err(ApiError::Learner);
         }
         Ok(())
     }

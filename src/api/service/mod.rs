@@ -9,6 +9,7 @@ pub(super) mod error;
 pub(super) mod health;
 pub(super) mod identity;
 mod identity_slot;
+pub(super) mod keep_alive;
 mod kv;
 mod leader;
 mod lease;
@@ -16,6 +17,7 @@ mod maintenance;
 mod metrics;
 mod queue;
 mod range_parts;
+pub(super) mod startup;
 pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
@@ -41,6 +43,10 @@ pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
 /// Backups that may be under way at a time. Each keeps the store from using the space again of what has changed since.
 const BACKUPS_MAX: usize = 3;
+
+/// Maximum number of proposed renewals of all keep-alive streams; others wait. It leaves room for other writes among a member's
+/// proposals.
+const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
 /// What a member knows credentials by.
 pub(crate) struct Credentials {
@@ -71,6 +77,8 @@ pub(super) struct Api {
     clock: Clock,
     /// One permit for each call that waits until this member has caught up with its token.
     token_waiters: Semaphore,
+    /// One permit for each lease renewal that a keep-alive stream has proposed.
+    renewals: Semaphore,
     /// One permit for each backup that is being sent.
     backups: Arc<Semaphore>,
     /// Where they are read.
@@ -101,6 +109,7 @@ impl Api {
             started: credentials.clock.unix_nanos(),
             clock: credentials.clock,
             token_waiters: Semaphore::new(TOKEN_WAITERS_MAX),
+            renewals: Semaphore::new(RENEWALS_PER_MEMBER_MAX),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
             health_checks: HealthChecks::default(),

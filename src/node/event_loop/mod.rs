@@ -108,7 +108,8 @@ impl EventLoop {
             self.check_readers()?;
             for event in events.drain(..) {
                 if let Event::Stop = event {
-                    return Ok(());
+                    // With the applied index on disk, the next start can serve local reads without a quorum.
+                    return self.applier.sync_store().await;
                 }
                 self.take(event)?;
             }
@@ -467,10 +468,8 @@ impl EventLoop {
             term,
             values,
         });
-        // Watches first: whoever has seen a view finds them no further behind.
         self.watches
-            .announce(done.happened, done.installed, Arc::clone(&view));
-        self.view.set(view);
+            .announce(done.happened, done.installed, view, &self.view);
         self.observer.observe(Observed::Published { index });
         // A caller's next write is held against the quota with this one counted.
         self.publish_status();

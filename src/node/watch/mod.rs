@@ -11,10 +11,12 @@ pub use queue::News;
 
 use super::View;
 use crate::planted::{Bug, planted};
+use crate::platform::Setter;
 use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, Write};
 use bytes::Bytes;
 use queue::Queue;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -64,13 +66,21 @@ struct Watch {
 }
 
 struct Stream {
-    wake: Arc<Notify>,
+    signals: Arc<Signals>,
     /// Its open watches.
     watches: BTreeSet<u64>,
     /// Those that have news.
     news: BTreeSet<u64>,
     /// Wakes at each auth change, too.
     hears_of_auth: bool,
+}
+
+/// Signals to the task that serves a stream.
+#[derive(Default)]
+struct Signals {
+    wake: Notify,
+    /// See [`WatchStream::has_missed_auth_changes`].
+    missed_auth_changes: AtomicBool,
 }
 
 impl Watches {
@@ -88,9 +98,15 @@ impl Watches {
         }
     }
 
-    /// Tells watches what entries did, up to `view`, which is not published yet. `installed`: the state has jumped to
-    /// that of a snapshot first.
-    pub(super) fn announce(&self, happened: Vec<Happened>, installed: bool, view: Arc<View>) {
+    /// Tells watches what entries did, up to `view`, and publishes that for readers under the same lock, so that neither is ever
+    /// behind what a client has seen of the other. `installed`: the state has jumped to that of a snapshot first.
+    pub(super) fn announce(
+        &self,
+        happened: Vec<Happened>,
+        installed: bool,
+        view: Arc<View>,
+        published: &Setter<Arc<View>>,
+    ) {
         let mut open = self.open();
         if installed {
             open.jump(&view.state, self.rechecks);
@@ -99,6 +115,9 @@ impl Watches {
             for write in writes {
                 if let Write::Kv(at, record) = write {
                     open.changed(at, &record);
+                    if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
+                        open.changed(at, &record);
+                    }
                 }
             }
             if let Some(state) = auth {
@@ -109,7 +128,8 @@ impl Watches {
                 }
             }
         }
-        let before = std::mem::replace(&mut open.view, view);
+        let before = std::mem::replace(&mut open.view, Arc::clone(&view));
+        published.set(view);
         drop(open);
         // Outside of the lock: the last to hold a view frees what it kept.
         drop(before);
@@ -117,11 +137,11 @@ impl Watches {
 
     /// A stream without watches, closed when it is dropped.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
-        let wake = Arc::new(Notify::new());
+        let signals = Arc::<Signals>::default();
         let mut open = self.open();
         let number = open.number();
         let stream = Stream {
-            wake: Arc::clone(&wake),
+            signals: Arc::clone(&signals),
             watches: BTreeSet::new(),
             news: BTreeSet::new(),
             hears_of_auth: false,
@@ -131,7 +151,7 @@ impl Watches {
         WatchStream {
             watches: Arc::clone(self),
             number,
-            wake,
+            signals,
         }
     }
 
@@ -192,7 +212,7 @@ impl Open {
     fn tell_of_auth(&self) {
         let streams = self.streams.values();
         for stream in streams.filter(|stream| stream.hears_of_auth) {
-            stream.wake.notify_one();
+            stream.signals.wake.notify_one();
         }
     }
 
@@ -203,7 +223,19 @@ impl Open {
         if rechecks {
             self.recheck(state, seen);
         }
+        let hides_auth_changes = rechecks
+            && state.auth_revision() != self.view.state.auth_revision()
+            && !planted(Bug::WatchSurvivesSnapshot);
         for (number, watch) in &mut self.watches {
+            if let Some(stream) = self.streams.get(&watch.stream)
+                && hides_auth_changes
+                && !watch.queue.has_ended()
+            {
+                stream
+                    .signals
+                    .missed_auth_changes
+                    .store(true, Ordering::Release);
+            }
             watch.queue.fall_behind(seen + 1);
             tell(&mut self.streams, watch.stream, *number);
         }
@@ -230,7 +262,7 @@ impl Open {
 fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
     if let Some(stream) = streams.get_mut(&stream) {
         stream.news.insert(watch);
-        stream.wake.notify_one();
+        stream.signals.wake.notify_one();
     }
 }
 
@@ -238,7 +270,7 @@ fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
 pub struct WatchStream {
     watches: Arc<Watches>,
     number: u64,
-    wake: Arc<Notify>,
+    signals: Arc<Signals>,
 }
 
 impl WatchStream {
@@ -289,6 +321,12 @@ impl WatchStream {
         }
     }
 
+    /// Whether the member has skipped auth changes by installing a snapshot. A watch may have lost its permission and got it back
+    /// meanwhile, so none may deliver anything more. Must be asked after events have been fetched, and before they are sent.
+    pub(crate) fn has_missed_auth_changes(&self) -> bool {
+        self.signals.missed_auth_changes.load(Ordering::Acquire)
+    }
+
     /// Ends a watch; the number may be unknown.
     pub fn close(&self, watch: u64) {
         self.watches.open().close(watch);
@@ -296,7 +334,7 @@ impl WatchStream {
 
     /// Waits until there may be news.
     pub async fn wait(&self) {
-        self.wake.notified().await;
+        self.signals.wake.notified().await;
     }
 
     /// What one of the watches has not been told yet.

@@ -1,11 +1,12 @@
 //! What one watch has not been told yet: some changes, then perhaps a point from which on it has to read the store.
 
 use crate::node::View;
+use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use std::sync::Arc;
 
-/// Changes kept for a watch that does not fetch them.
-const CHANGES_MAX: usize = 1024;
+/// Changes kept for a watch that does not fetch them. Simulated runs write little, and must reach the limit too.
+const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
 /// Their keys and values, bytes.
 const BYTES_MAX: usize = 1 << 20;
@@ -48,6 +49,9 @@ impl Queue {
         }
         let bytes = record.key.len() + record.value.len();
         let full = self.changes.len() >= CHANGES_MAX || self.bytes + bytes > BYTES_MAX;
+        if full && planted(Bug::WatchEventStarved) {
+            return false;
+        }
         if full && !self.changes.is_empty() {
             self.fall_behind(at.main);
         } else {
@@ -59,7 +63,10 @@ impl Queue {
 
     /// From `revision` on the store has to be read, but for what is not wanted.
     pub(super) fn fall_behind(&mut self, revision: i64) {
-        let revision = revision.max(self.from);
+        let revision = match planted(Bug::WatchGoesBack) && self.changes.is_empty() {
+            true => revision,
+            false => revision.max(self.from),
+        };
         if self.behind.is_none() && !self.reads {
             // A revision is told as a whole.
             self.changes.retain(|(at, _)| at.main < revision);
@@ -74,6 +81,10 @@ impl Queue {
             self.ended = Some((revision, reason));
         }
         first
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.is_some()
     }
 
     /// Changes that are kept.

@@ -10,6 +10,7 @@ use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
 use super::writer::Writer;
+use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
 /// Writes one key.
@@ -77,6 +78,7 @@ pub(in crate::state) fn write_txn(
     values: &dyn Values,
     effects: &mut Effects,
 ) -> Result<TxnResponse, ReadError> {
+    let txn = planted_ignore_compaction(txn, kv);
     let plan = Plan::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
@@ -84,6 +86,20 @@ pub(in crate::state) fn write_txn(
     let response = plan.run(&mut writer)?;
     writer.finish();
     Ok(response)
+}
+
+/// With [`Bug::CompactedReadInTxn`], reads at compacted revisions get the oldest revision that is left.
+fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
+    if planted(Bug::CompactedReadInTxn) {
+        for op in txn.success.iter_mut().chain(&mut txn.failure) {
+            if let TxnOp::Range(range) = op
+                && range.revision > 0
+            {
+                range.revision = range.revision.max(kv.compact_revision);
+            }
+        }
+    }
+    txn
 }
 
 /// Runs a transaction that only reads.

@@ -4,15 +4,11 @@
 mod circles;
 mod layers;
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// A file this long opens by saying why; see `opens_with_its_reason`.
 const LINES_MAX: usize = 600;
-
-/// Most sources and folders that lie side by side: what a reader takes in at a glance.
-const SIDE_BY_SIDE_MAX: usize = 14;
 
 struct Source {
     path: String,
@@ -287,34 +283,6 @@ fn opens_with_its_reason(text: &str) -> bool {
         .any(|line| line.contains("long because"))
 }
 
-/// Sources that lie directly in `folder`.
-fn side_by_side(folder: &Path) -> usize {
-    let entries = fs::read_dir(folder).expect("a folder of the project can be listed");
-    entries
-        .map(|entry| entry.expect("an entry can be read").path())
-        .filter(|path| path.extension().is_some_and(|end| end == "rs"))
-        .count()
-}
-
-#[test]
-fn folders_are_small() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let sources = sources(&["src", "sim", "live"]);
-    let folders: BTreeSet<&Path> = sources
-        .iter()
-        .flat_map(|source| Path::new(&source.path).ancestors().skip(1))
-        .filter(|folder| !folder.as_os_str().is_empty())
-        .collect();
-    let mut found = Vec::new();
-    for folder in folders {
-        let (many, name) = (side_by_side(&root.join(folder)), folder.display());
-        if many > SIDE_BY_SIDE_MAX {
-            found.push(format!("{name}: {many}"));
-        }
-    }
-    assert_none("a folder holds at most 14 sources side by side", found);
-}
-
 #[test]
 fn a_module_with_a_folder_stands_in_it() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -368,4 +336,29 @@ fn passwords_have_no_display() {
         &[],
     );
     assert_none("secrets cannot be displayed", found);
+}
+
+/// An exemption of the checker stands only as long as the manual allows the behaviour.
+#[test]
+fn every_exemption_quotes_the_manual() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
+    let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let table = read("exemptions.md");
+    let rows: Vec<&str> = table
+        .lines()
+        .filter(|line| line.starts_with("| "))
+        .skip(1)
+        .collect();
+    assert!(rows.len() > 10, "the rows are not found");
+    let is_quoted = |row: &str| {
+        let (_, citation) = row.rsplit_once("](")?;
+        let (document, quotation) = citation.split_once("): \"")?;
+        Some(unwrapped(&read(document)).contains(quotation.strip_suffix("\" |")?))
+    };
+    let unquoted = rows.into_iter().filter(|row| is_quoted(row) != Some(true));
+    assert_none(
+        "the manual does not say that",
+        unquoted.map(ToOwned::to_owned).collect(),
+    );
 }

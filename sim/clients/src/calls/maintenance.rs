@@ -5,7 +5,8 @@ use super::{Wire, answer};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::etcdserverpb::alarm_request::AlarmAction;
 use gatehouse_judge::record::{Op, Reply};
-use tonic::Status;
+use gatehouse_judge::text::Text;
+use tonic::{Response, Status};
 
 impl Wire<'_> {
     pub(super) async fn maintenance(&self, op: &Op) -> Result<Reply, Status> {
@@ -13,12 +14,17 @@ impl Wire<'_> {
         // Whom a client means without knowing its id is no member.
         let id = |member: &u64| self.site.id_of(*member).unwrap_or_default();
         match op {
-            Op::MemberList {} => {
-                let message = pb::MemberListRequest { linearizable: true };
-                let mut cluster = self.cluster.clone();
-                let answer = self.finish(cluster.member_list(self.request(message)));
-                Ok(answer::header(answer.await?.header.as_ref()))
+            Op::MemberList { serializable } => self.member_list(*serializable).await,
+            Op::Status {} => {
+                let answer = self
+                    .finish(maintenance.status(self.request(pb::StatusRequest {})))
+                    .await?;
+                Ok(Reply {
+                    count: answer.raft_applied_index.cast_signed(),
+                    ..answer::header(answer.header.as_ref())
+                })
             }
+            Op::Snapshot {} => self.snapshot().await,
             Op::Compact { revision } => {
                 let message = pb::CompactionRequest {
                     revision: *revision,
@@ -62,6 +68,56 @@ impl Wire<'_> {
             }
             other => Err(unfit(other)),
         }
+    }
+
+    async fn member_list(&self, serializable: bool) -> Result<Reply, Status> {
+        let message = pb::MemberListRequest {
+            linearizable: !serializable,
+        };
+        let mut cluster = self.cluster.clone();
+        let answer = self
+            .finish(cluster.member_list(self.request(message)))
+            .await?;
+        let urls = answer
+            .members
+            .iter()
+            .map(|member| member.peer_ur_ls.first().map_or("", String::as_str));
+        Ok(Reply {
+            names: self.member_names(urls),
+            ..answer::header(answer.header.as_ref())
+        })
+    }
+
+    /// Names members by their numbers, as in `n1`, given their peer URLs. A URL of no machine stays as it is.
+    pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u str>) -> Vec<Text> {
+        // Members that speak TLS have another scheme.
+        let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
+        let name = |url: &str| {
+            let mut machines = 1..=self.site.plan().cluster.machines();
+            let machine =
+                machines.find(|machine| address(&self.site.peer_url(*machine)) == address(url));
+            machine.map_or_else(|| url.into(), |machine| format!("n{machine}").into())
+        };
+        let mut names: Vec<Text> = urls.map(name).collect();
+        names.sort();
+        names
+    }
+
+    /// Reads a backup to its end.
+    async fn snapshot(&self) -> Result<Reply, Status> {
+        let mut maintenance = self.maintenance.clone();
+        let read = async {
+            let mut pieces = maintenance
+                .snapshot(self.request(pb::SnapshotRequest {}))
+                .await?
+                .into_inner();
+            let mut header = None;
+            while let Some(piece) = pieces.message().await? {
+                header = piece.header;
+            }
+            Ok(Response::new(answer::header(header.as_ref())))
+        };
+        self.finish(read).await
     }
 }
 

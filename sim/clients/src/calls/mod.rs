@@ -5,12 +5,17 @@
 mod answer;
 mod elected;
 mod election;
+mod health;
+mod http_exchange;
+mod json;
 mod key_value;
 mod lease;
 mod lock;
 mod maintenance;
 mod member;
+mod observe;
 mod outcome;
+mod pipeline;
 mod request;
 mod v2;
 mod watch;
@@ -38,6 +43,9 @@ use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
 
+/// An answer, and the token if the operation was a login.
+type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
+
 /// One call to be made.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'c> {
@@ -49,6 +57,13 @@ pub struct Call<'c> {
     pub token: Option<&'c Token>,
     /// How long it may take.
     pub timeout: Duration,
+}
+
+/// The protocol over which a call is sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Transport {
+    Grpc,
+    Json,
 }
 
 /// A call that is over.
@@ -70,6 +85,8 @@ pub struct Caller {
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
     elected: Elected,
+    /// Greatest number of calls that it has had open at once; each has a client name of its own in the history.
+    lanes: u64,
 }
 
 impl Caller {
@@ -89,6 +106,7 @@ impl Caller {
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
             elected: Elected::default(),
+            lanes: 1,
         }
     }
 
@@ -97,22 +115,31 @@ impl Caller {
         &self.name
     }
 
-    /// Makes a call, and waits for its end.
+    /// Makes a call over gRPC, and waits for its end.
     pub async fn call(&mut self, call: Call<'_>) -> Called {
+        self.call_over(Transport::Grpc, call).await
+    }
+
+    /// Makes a call, and waits for its end.
+    pub(crate) async fn call_over(&mut self, transport: Transport, call: Call<'_>) -> Called {
         let op = self.elected.complete(call.op);
         let call = Call { op: &op, ..call };
         let token = call.token.map(|token| token.login);
         let number = self.site.invoke(&self.name, call.member, token, call.op);
-        let answer = self.send(number, call).await;
+        let channel = self.channel(call.member);
+        let answer = self.send(channel, transport, number, call).await;
+        match &answer {
+            Ok((reply, _)) => self.elected.note(&op, reply),
+            Err(status) => self.after_failure(call.member, status),
+        }
+        self.record_end(number, call, answer)
+    }
+
+    /// Records the end of call `number`.
+    fn record_end(&self, number: u64, call: Call<'_>, answer: Answer) -> Called {
         let (outcome, token) = match answer {
-            Ok((reply, token)) => {
-                self.elected.note(&op, &reply);
-                (Outcome::Ok(Box::new(reply)), token)
-            }
-            Err(status) => {
-                self.after_failure(call.member, &status);
-                (outcome::classify(&status), None)
-            }
+            Ok((reply, token)) => (Outcome::Ok(Box::new(reply)), token),
+            Err(status) => (outcome::classify(&status), None),
         };
         tracing::debug!(
             // The name under which people filter the log, wherever this module stands.
@@ -186,12 +213,23 @@ impl Caller {
     }
 
     async fn send(
-        &mut self,
+        &self,
+        channel: Channel,
+        transport: Transport,
         number: u64,
         call: Call<'_>,
-    ) -> Result<(Reply, Option<AsciiMetadataValue>), Status> {
-        let channel = self.channel(call.member);
-        let wire = Wire {
+    ) -> Answer {
+        let wire = self.wire(channel, number, call);
+        let op = self.site.outward(call.op);
+        let (reply, token) = match transport {
+            Transport::Grpc => wire.send(&op).await?,
+            Transport::Json => (wire.json(&op).await?, None),
+        };
+        Ok((self.site.inward(call.op, reply), token))
+    }
+
+    fn wire<'c>(&'c self, channel: Channel, number: u64, call: Call<'c>) -> Wire<'c> {
+        Wire {
             kv: KvClient::new(channel.clone()),
             leases: LeaseClient::new(channel.clone()),
             locks: LockClient::new(channel.clone()),
@@ -205,10 +243,7 @@ impl Caller {
             token: call.token,
             timeout: call.timeout,
             site: &*self.site,
-        };
-        let op = self.site.outward(call.op);
-        let (reply, token) = wire.send(&op).await?;
-        Ok((self.site.inward(call.op, reply), token))
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! From an operation of a plan to its message, through the real client, to the answer.
 
-use super::{Wire, answer};
+use super::{Answer, Wire, answer};
 use bytes::Bytes;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
@@ -8,9 +8,6 @@ use gatehouse_judge::record::{self, Grant, GrantKind, Op, Reply};
 use gatehouse_judge::words;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
-
-/// An answer, and the token if the operation was a login.
-type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
 
 impl Wire<'_> {
     /// Sends `op` and waits for the answer.
@@ -54,14 +51,20 @@ impl Wire<'_> {
             Op::Compact { .. }
             | Op::AlarmRaise { .. }
             | Op::AlarmDisarm { .. }
-            | Op::MemberList {}
+            | Op::MemberList { .. }
             | Op::Alarms {}
             | Op::MoveLeader { .. }
+            | Op::Status {}
+            | Op::Snapshot {}
             | Op::Defragment {} => self.maintenance(op).await.map(|reply| (reply, None)),
             Op::Watch { .. } | Op::WatchWith { .. } => {
                 self.watch(op).await.map(|reply| (reply, None))
             }
             Op::V2 { .. } => self.v2(op).await.map(|reply| (reply, None)),
+            Op::Observe { name, for_ms } => {
+                self.observe(name, *for_ms).await.map(|reply| (reply, None))
+            }
+            Op::Health { probe } => self.health(*probe).await.map(|reply| (reply, None)),
             other => Err(unfit(other)),
         }
     }

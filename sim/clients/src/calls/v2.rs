@@ -1,17 +1,14 @@
 //! Requests of etcd's v2 API: HTTP, a password in each, JSON for an answer.
 
+use super::Wire;
 use super::request::unfit;
-use super::{SLACK, Wire};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatehouse_judge::record::{Op, Pair, Reply, V2Ask};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt as _, Full};
 use serde_json::{Value, json};
 use tonic::Status;
-use tonic::body::Body;
-use tower::Service as _;
 
 /// Method, path below `/v2/`, and body.
 type Asked = (Method, String, String);
@@ -38,18 +35,7 @@ impl Wire<'_> {
             let named = BASE64_STANDARD.encode(format!("{user}:{password}"));
             request = request.header(header::AUTHORIZATION, format!("Basic {named}"));
         }
-        let request = request.body(Body::new(Full::from(body)));
-        let request = request.map_err(|error| Status::internal(error.to_string()))?;
-        let answered = async {
-            let answer = self.http.clone().call(request).await?;
-            let (head, body) = answer.into_parts();
-            let body = body.collect().await?.to_bytes();
-            Ok::<_, Status>((head.status, body))
-        };
-        let late = |_| Status::deadline_exceeded("the call's deadline passed");
-        let answer = tokio::time::timeout(self.timeout.saturating_add(SLACK), answered).await;
-        let (status, body) = answer.map_err(late)??;
-        let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
+        let (status, body) = self.exchange(request, body).await?;
         understood(status, ask, &body)
     }
 

@@ -1,9 +1,10 @@
-//! Clients: each runs its steps one after the other, and has at most one call open. A plain client never repeats a call:
+//! Clients: each runs its steps one after the other, and has one call open unless a step says otherwise. A plain client never repeats a call:
 //! a hidden repetition would turn a lost answer into a duplicate that the judge cannot see.
 
+mod resume;
 mod retry;
 
-use crate::calls::{Call, Called, Caller};
+use crate::calls::{Call, Called, Caller, Transport};
 use crate::chance::{Purpose, Rng};
 use crate::plan::{DEFAULT_SESSION, Members, Step, TIMEOUT_MS};
 use crate::site::Site;
@@ -44,6 +45,8 @@ struct Client {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, Session>,
+    /// Revision at which its last watch would go on.
+    resume_at: Option<i64>,
 }
 
 /// Runs the plan's client at `planned`, called `name` and numbered from 1, to the end of its steps.
@@ -57,6 +60,7 @@ pub async fn run(site: Arc<dyn Site>, planned: usize, name: String, number: u64)
         turn: 0,
         rng: Rng::new(site.seed(), Purpose::Client(number)),
         sessions: BTreeMap::new(),
+        resume_at: None,
         site,
     };
     for step in &planned.steps {
@@ -124,7 +128,7 @@ impl Client {
         let mut called = self.once(step, borrowed.as_ref()).await;
         let is_in_vain = self.sessions.get(name).is_some_and(|s| s.is_in_vain);
         let mut attempts = 1;
-        while self.retry && attempts < ATTEMPTS_MAX {
+        while self.retry && step.when.in_flight.is_none() && attempts < ATTEMPTS_MAX {
             match advise(&step.op, &called.outcome) {
                 Advice::Accept => break,
                 Advice::Repeat => {}
@@ -162,7 +166,7 @@ impl Client {
         called
     }
 
-    /// Makes one call.
+    /// Makes one call, or several at once. Of several, returns the first that does not meet the step's expectation, else the last.
     async fn once(&mut self, step: &Step, borrowed: Option<&Token>) -> Called {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
@@ -179,9 +183,11 @@ impl Client {
             })
         };
         let timeout = Duration::from_millis(when.timeout_ms.unwrap_or(TIMEOUT_MS));
+        let resumed = self.resume_at.filter(|_| when.resume);
+        let resumed = resumed.map(|revision| resume::starting_at(&step.op, revision));
         let call = Call {
             member,
-            op: &step.op,
+            op: resumed.as_ref().unwrap_or(&step.op),
             token,
             timeout,
         };
@@ -193,7 +199,21 @@ impl Client {
             }
             return called;
         }
-        let called = self.caller.call(call).await;
+        let transport = if when.json {
+            Transport::Json
+        } else {
+            Transport::Grpc
+        };
+        if let Some(count) = when.in_flight {
+            let mut all = self.caller.call_many(transport, call, count).await;
+            let unmet = all.iter().position(|called| {
+                when.expect
+                    .is_some_and(|expected| !expected.met_by(&called.outcome))
+            });
+            return all.swap_remove(unmet.unwrap_or(all.len() - 1));
+        }
+        let called = self.caller.call_over(transport, call).await;
+        self.resume_at = resume::next_revision(call.op, &called.outcome).or(self.resume_at);
         if login {
             let session = self.sessions.entry(name.to_owned()).or_default();
             session.login = Some(step.op.clone());
@@ -254,6 +274,7 @@ pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
         turn: 0,
         rng: Rng::new(site.seed(), Purpose::Client(0)),
         sessions: BTreeMap::new(),
+        resume_at: None,
         site: Arc::clone(&site),
     };
     for step in &plan.setup {

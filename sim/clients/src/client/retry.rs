@@ -51,7 +51,11 @@ fn repeatable(op: &Op) -> bool {
         | Op::LeaseTimeToLive { .. }
         | Op::Leases {}
         | Op::Leader { .. }
-        | Op::MemberList {}
+        | Op::Observe { .. }
+        | Op::Status {}
+        | Op::Snapshot {}
+        | Op::Health { .. }
+        | Op::MemberList { .. }
         | Op::Alarms {}
         | Op::Defragment {}
         | Op::Watch { .. }

@@ -52,10 +52,12 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
 /// read stands in for it.
 fn fit(step: &mut Step) -> (bool, bool) {
     step.when.expect = None;
+    (step.when.in_flight, step.when.json) = (None, false);
     if is_told(&mut step.op) && step.when.issue.is_none() {
         return (true, true);
     }
     step.when.issue = None;
+    step.when.resume = false;
     step.op = Op::Get {
         key: "a".into(),
         range_end: "".into(),

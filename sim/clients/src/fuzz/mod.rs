@@ -15,9 +15,11 @@ mod focused;
 mod leases;
 mod live;
 mod menu;
+mod pollers;
 mod profile;
 mod shape;
 mod signed;
+mod transports;
 mod v2;
 mod watches;
 
@@ -61,6 +63,8 @@ enum Part {
     V2 = 22,
     Corners = 23,
     Focus = 24,
+    Pollers = 25,
+    Transports = 26,
 }
 
 fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
@@ -72,9 +76,24 @@ pub fn plan(profile: Profile, seed: u64) -> Plan {
     if profile == Profile::V2 {
         return v2_plan(seed);
     }
+    let mut plan = v3_plan(profile, seed);
+    transports::vary(
+        &mut plan.clients,
+        &mut generator(profile, seed, Part::Transports),
+    );
+    plan
+}
+
+fn v3_plan(profile: Profile, seed: u64) -> Plan {
     let rng = &mut generator(profile, seed, Part::Focus);
     if !rng.chance(FOCUSED) {
-        return broad_plan(profile, seed);
+        let mut plan = broad_plan(profile, seed);
+        pollers::add(
+            &mut plan.clients,
+            &plan.cluster,
+            &mut generator(profile, seed, Part::Pollers),
+        );
+        return plan;
     }
     let frame = Plan {
         liveness: Some(liveness()),
@@ -108,13 +127,6 @@ fn broad_plan(profile: Profile, seed: u64) -> Plan {
     if profile == Profile::Auth {
         last_moment::add(&mut clients, &mut tokens, &mut rng(Part::LastMoment));
     }
-    if profile == Profile::Jwt {
-        let mut rng = rng(Part::Signed);
-        let signed = signed::tokens(&cluster, &mut rng);
-        signed::clients(&mut clients, &signed, &cluster, &mut rng);
-        signed::faults(&mut faults, &mut rng);
-        cluster.signed_tokens = Some(signed);
-    }
     faults::members::add(
         profile,
         &mut cluster,
@@ -123,17 +135,22 @@ fn broad_plan(profile: Profile, seed: u64) -> Plan {
     );
     shape::compare(profile, &mut cluster, &mut rng(Part::Comparisons));
     shape::forget(&mut cluster, &mut rng(Part::Retention));
-    upkeep::add(profile, &mut clients, &cluster, &mut rng(Part::Upkeep));
-    if profile != Profile::Jwt {
-        // Members that cannot sign tokens ask for logins with more thought.
-        let rng = &mut rng(Part::InFlight);
-        in_flight::add(&mut clients, &mut windows, &cluster, rng);
-    }
+    upkeep::add(&mut clients, &cluster, &mut rng(Part::Upkeep));
+    in_flight::add(
+        &mut clients,
+        &mut windows,
+        &cluster,
+        &mut rng(Part::InFlight),
+    );
     options::add(&mut setup, &mut clients, &mut rng(Part::Options));
-    locks::add(profile, &mut clients, &tokens, &mut rng(Part::Locks));
-    if profile != Profile::Jwt {
-        // Members that cannot sign tokens ask for logins with more thought.
-        corners::add(&setup, &mut clients, &mut rng(Part::Corners));
+    locks::add(&mut clients, &mut rng(Part::Locks));
+    corners::add(&setup, &mut clients, &mut rng(Part::Corners));
+    if profile == Profile::Jwt {
+        let mut rng = rng(Part::Signed);
+        let signed = signed::tokens(&cluster, &mut rng);
+        signed::clients(&mut clients, &signed, &cluster, &mut rng);
+        signed::faults(&mut faults, &mut rng);
+        cluster.signed_tokens = Some(signed);
     }
     Plan {
         setup,

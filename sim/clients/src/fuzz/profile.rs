@@ -58,6 +58,10 @@ impl Profile {
             | Bug::JournalReplayMissesLast
             | Bug::JournalTornTailKept
             | Bug::RefusedChangeReachesRaft
+            | Bug::ServesWhileStartingA
+            | Bug::ServesWhileStartingB
+            | Bug::WatchGoesBack
+            | Bug::WatchSurvivesSnapshot
             | Bug::TokenKeeperLockCycle => Profile::Disk,
             // Those are about what signed tokens say.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {

@@ -288,7 +288,7 @@ fn default_liveness_key() -> String {
     "liveness".to_owned()
 }
 
-/// One client: its steps run one after the other, so it never has two calls open.
+/// One client: its steps run one after the other, so only a step with `in_flight` has several calls open.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
@@ -354,7 +354,7 @@ impl Plan {
 impl Client {
     /// Steps of all its copies, repetitions counted.
     fn calls(&self) -> u64 {
-        let once = self.steps.iter().map(Step::times);
+        let once = self.steps.iter().map(Step::calls);
         let once = once.fold(0, u64::saturating_add);
         once.saturating_mul(self.copies.unwrap_or(1))
     }

@@ -66,10 +66,19 @@ pub struct When {
     /// as if the step were a login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub issue: Option<Issue>,
+    /// Sends this many calls at once over one connection, and keep-alives over one stream. Calls about leases take consecutive ids.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_flight: Option<u64>,
+    /// For a watch: starts after the last event or progress notification of the client's previous watch, as etcd's clients do.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub resume: bool,
+    /// Sends the call through the JSON gateway.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub json: bool,
 }
 
 /// Names of the fields of [`When`]; a test keeps the two in step.
-const WHEN_FIELDS: [&str; 12] = [
+const WHEN_FIELDS: [&str; 15] = [
     "after_ms",
     "label",
     "wait_for",
@@ -82,6 +91,9 @@ const WHEN_FIELDS: [&str; 12] = [
     "timeout_ms",
     "expect",
     "issue",
+    "in_flight",
+    "resume",
+    "json",
 ];
 
 /// What a scenario expects of a step.
@@ -153,6 +165,35 @@ impl Step {
         self.when.repeat.unwrap_or(1)
     }
 
+    /// Number of calls that it makes, without retries.
+    pub(super) fn calls(&self) -> u64 {
+        self.times()
+            .saturating_mul(self.when.in_flight.unwrap_or(1))
+    }
+
+    /// Whether its call can be sent several times at once ([`When::in_flight`]).
+    pub(crate) fn can_pipeline(&self) -> bool {
+        self.op.is_data()
+            || matches!(
+                self.op,
+                Op::LeaseGrant { .. } | Op::LeaseKeepAlive { .. } | Op::Status {}
+            )
+    }
+
+    /// Whether its call can be sent as JSON ([`When::json`]).
+    pub(crate) fn has_json_form(&self) -> bool {
+        matches!(
+            self.op,
+            Op::Put { .. }
+                | Op::Get {
+                    in_parts: false,
+                    ..
+                }
+                | Op::Status {}
+                | Op::MemberList { .. }
+        )
+    }
+
     /// Whether others can present the token that it gives.
     pub(super) fn gives_token(&self) -> bool {
         matches!(self.op, Op::Login { .. }) || self.when.issue.is_some()
@@ -198,6 +239,9 @@ mod tests {
                 revision_off: -1,
                 forged: true,
             }),
+            in_flight: Some(5),
+            resume: true,
+            json: true,
         }
     }
 
@@ -253,6 +297,8 @@ mod tests {
             "member-list",
             "alarms",
             "defragment",
+            "status",
+            "snapshot",
         ] {
             let text = format!("do = \"{name}\"\nexpcet = \"denied\"");
             let error = toml::from_str::<Step>(&text).unwrap_err();

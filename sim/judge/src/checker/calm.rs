@@ -21,6 +21,17 @@ const PAIRS: [(&str, &str); 8] = [
     ("garble ", "messages as before"),
 ];
 
+/// Faults of a disk, `disk of n1 …`: the words with which each begins and ends (`sim/src/run/faults/disk.rs`).
+const DISK_PAIRS: [(&str, &str); 4] = [
+    ("stalls", "goes on"),
+    ("syncs in ", "as fast as before"),
+    ("full but for ", "has room again"),
+    ("fails: ", "mended"),
+];
+
+/// Part of the note that a member removed conflicting log entries, which is ordinary work of raft.
+const TAIL_REMOVED: &str = " removed the log's entries ";
+
 /// A clock that is turned stays within the drift that every bound allows for, and lifetimes do not ask the time of day.
 const CLOCK: &str = "clock of ";
 
@@ -101,7 +112,7 @@ impl Calm {
 #[derive(Debug, Default)]
 struct State {
     leaders: BTreeSet<u64>,
-    /// How often each fault is in force: the verb's number in [`PAIRS`], and whom it hits.
+    /// How often each fault is in force: the verb's number in [`PAIRS`], followed by [`DISK_PAIRS`], and whom it hits.
     faults: BTreeMap<(usize, String), u64>,
     /// A fault that this list does not know may last until the healing.
     unknown: bool,
@@ -137,12 +148,29 @@ impl State {
 
     fn fault(&mut self, what: &str) {
         if what == HEAL {
-            self.faults.retain(|(kind, _), _| PAIRS[*kind].0 == "slow ");
+            self.faults
+                .retain(|(kind, _), _| PAIRS.get(*kind).is_some_and(|(verb, _)| *verb == "slow "));
             self.unknown = false;
             return;
         }
-        if what.starts_with(CLOCK) || what.starts_with(VERSION) {
+        if what.starts_with(CLOCK) || what.starts_with(VERSION) || what.contains(TAIL_REMOVED) {
             return;
+        }
+        if let Some((member, state)) = what
+            .strip_prefix("disk of ")
+            .and_then(|rest| rest.split_once(' '))
+        {
+            for (kind, (begins, ends)) in (PAIRS.len()..).zip(DISK_PAIRS) {
+                // A disk has one state of each kind, so the first end undoes all.
+                if state.starts_with(begins) {
+                    self.faults.insert((kind, member.to_owned()), 1);
+                    return;
+                }
+                if state == ends {
+                    self.faults.remove(&(kind, member.to_owned()));
+                    return;
+                }
+            }
         }
         for (kind, (begins, ends)) in PAIRS.iter().enumerate() {
             // The end first: it may begin like the beginning.
@@ -227,6 +255,8 @@ mod tests {
         for (begins, ends) in [
             ("kill n2", "restart n2"),
             ("pause n2", "resume n2"),
+            ("disk of n2 stalls", "disk of n2 goes on"),
+            ("disk of n2 fails: sync, all", "disk of n2 mended"),
             ("isolate n2", "rejoin n2"),
             ("cut n1 <-> n2+n3", "join n1 <-> n2+n3"),
             ("latency 5 to 9 ms", "latency as before"),

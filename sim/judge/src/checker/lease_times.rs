@@ -1,6 +1,6 @@
 //! The time of leases: none ends before the time for which it was granted, counted from its last renewal by the clock of
 //! whoever leads, and none goes on after that, as far as nothing disturbed the cluster (P17). A change of leader and a restart
-//! may count it anew.
+//! may count it anew. A lease whose renewal was sent in time to an undisturbed cluster does not expire (P21).
 
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Entry, Evidence, Moment, describe};
@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 const NOTED_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
+
+/// A renewal that is sent this long before its lease expires is in time. etcd's clients renew a lease of 5 s earlier than that.
+const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Holds the leases' ends against time, as far as the pass has come.
 pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
@@ -30,7 +33,7 @@ pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
     for entry in entries.take_while(|entry| entry.applied.index < pass.next) {
         match entry.call {
             Some(call) => times.called(entry, run.call(call)),
-            None => times.expired(entry),
+            None => times.expired(entry, pass.evidence),
         }
     }
     // What the pass has not reached may have ended the others.
@@ -121,7 +124,7 @@ impl<'r, 'h> Times<'r, 'h> {
     }
 
     /// What an entry of the cluster's own does: it ends a lease, unless that was renewed after what the entry has seen.
-    fn expired(&mut self, entry: &Entry<'_>) {
+    fn expired(&mut self, entry: &Entry<'_>, evidence: &Evidence<'_>) {
         let Some(note) = entry.applied.lease.as_deref() else {
             return;
         };
@@ -133,6 +136,7 @@ impl<'r, 'h> Times<'r, 'h> {
             return;
         };
         self.judge_age(&lease, entry.seen);
+        self.check_pending_renewals(note.lease, &lease, entry, evidence);
         let (least_us, _) = lease.spans(self.rules);
         let lived_us = entry.seen.at_us.saturating_sub(lease.renewed.at_us);
         if lived_us < least_us {
@@ -143,6 +147,40 @@ impl<'r, 'h> Times<'r, 'h> {
             );
             self.accuse(&lease, entry.seen, &what);
         }
+    }
+
+    /// Objects to the expiry of a lease while a renewal that was sent in time had not been decided.
+    fn check_pending_renewals(
+        &mut self,
+        id: i64,
+        lease: &Lease<'_, '_>,
+        expiry: &Entry<'_>,
+        evidence: &Evidence<'_>,
+    ) {
+        let was_in_time = |call: &&Call<'_>| {
+            let due_us = call.invoked.at_us.saturating_add(RENEWAL_LEAD_US);
+            let decided = evidence.log.decisive(call.number);
+            *call.op == Op::LeaseKeepAlive { lease: id }
+                && call.invoked > lease.renewed
+                && due_us <= expiry.seen.at_us
+                && call.returned.is_none_or(|(end, _)| end.at_us >= due_us)
+                && decided.is_none_or(|entry| entry.applied.index > expiry.applied.index)
+                && self.calm.lasts(call.invoked.at_us, expiry.seen.at_us)
+        };
+        let Some(renewal) = evidence.run.calls.values().find(was_in_time) else {
+            return;
+        };
+        self.found.push(Accusation {
+            event: expiry.seen.event,
+            property: "P21",
+            sentence: format!(
+                "lease {id} expired at index {}, although {} had been sent {} ms earlier and nothing had disturbed the cluster",
+                expiry.applied.index,
+                describe::call(renewal),
+                expiry.seen.at_us.saturating_sub(renewal.invoked.at_us) / 1000
+            ),
+            calls: vec![renewal.number, lease.granted.number],
+        });
     }
 
     /// Objects to a lease that was still there at `until` and should not have been.

@@ -3,10 +3,9 @@
 //! wrong, and nothing is held against the rules. If none fits, the accusation stands.
 
 use super::blame::answers::fits;
-use super::evidence::{Call, Evidence, describe};
+use super::evidence::{Evidence, describe};
 use super::findings::{Accusation, Findings};
 use super::replay::replay;
-use crate::record::{Event, What};
 use std::collections::BTreeMap;
 
 /// Indices that may be behind a local read.
@@ -55,56 +54,14 @@ pub(super) fn settle(
 
 /// For each suspect the indices that may be behind it.
 fn ranges(evidence: &Evidence<'_>, suspects: &BTreeMap<u64, Accusation>) -> BTreeMap<u64, Range> {
-    let mut ranges: BTreeMap<u64, Range> = BTreeMap::new();
-    // By member, what it has certainly answered from since which start, and what it has applied.
-    let mut served: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    let mut applied: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    let at = |indices: &BTreeMap<u64, (u64, u64)>, call: &Call<'_>| {
-        let member = call.served.map_or(call.member, |served| served.member);
-        indices.get(&member).copied().unwrap_or_default()
+    let range = |number: &u64| {
+        let call = evidence.run.call(*number);
+        let stored = call.served.map_or(0, |served| served.start_index);
+        let low = evidence.bounds.window(*number).floor.max(stored);
+        let high = evidence.reach.most_during(call).max(low);
+        (*number, Range { low, high })
     };
-    for Event { what, .. } in &evidence.history.events {
-        match what {
-            What::Started { member, index } => {
-                let (boot, _) = served.get(member).copied().unwrap_or_default();
-                let started = (boot + 1, *index);
-                served.insert(*member, started);
-                for (call, range) in &mut ranges {
-                    // It was sent before the start and answered after it.
-                    let served = evidence.run.call(*call).served;
-                    if served
-                        .is_some_and(|served| (served.member, served.boot) == (*member, boot + 1))
-                    {
-                        range.low = *index;
-                    }
-                }
-            }
-            What::Applied(entry) => {
-                let (_, most) = applied.entry(entry.member).or_default();
-                *most = entry.index.max(*most);
-            }
-            What::Installed(installed) => {
-                let (_, most) = applied.entry(installed.member).or_default();
-                *most = installed.index.max(*most);
-            }
-            What::Invoke { call, .. } if suspects.contains_key(call) => {
-                let (_, low) = at(&served, evidence.run.call(*call));
-                ranges.insert(*call, Range { low, high: low });
-            }
-            What::Return { call, .. } => {
-                let call = evidence.run.call(*call);
-                if let Some(range) = ranges.get_mut(&call.number) {
-                    let (_, high) = at(&applied, call);
-                    range.high = high.max(range.low);
-                } else if let (Some(_), Some(hint)) = (call.answer(), call.served) {
-                    let most = served.entry(hint.member).or_default();
-                    *most = (hint.boot, hint.index).max(*most);
-                }
-            }
-            _ => {}
-        }
-    }
-    ranges
+    suspects.keys().map(range).collect()
 }
 
 /// Goes through the log once more. Gives the first index that explains each call, and the first index not reached.

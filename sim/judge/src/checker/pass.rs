@@ -3,7 +3,8 @@
 
 use super::evidence::{Call, Evidence};
 use crate::model::{Accounts, Model};
-use crate::record::Op;
+use crate::record::{Op, What};
+use std::collections::BTreeSet;
 
 /// An accepted auth change.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +48,7 @@ impl<'e> Pass<'e> {
         for (number, user) in &evidence.run.certificates {
             model.certify(*number, user);
         }
+        model.set_founders(founders(evidence));
         Pass {
             evidence,
             model,
@@ -92,6 +94,27 @@ impl<'e> Pass<'e> {
         let moves = |change: &&Change| moves_epoch(self.evidence.run.call(change.call).op, user);
         within.find(moves).copied()
     }
+}
+
+/// The members that the cluster was created with: those that started or were removed, and that no call added.
+fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
+    let started = evidence
+        .history
+        .events
+        .iter()
+        .filter_map(|event| match event.what {
+            What::Started { member, .. } => Some(member),
+            _ => None,
+        });
+    let (mut members, mut added): (BTreeSet<u64>, _) = (started.collect(), BTreeSet::new());
+    for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
+        match entry.call.map(|call| evidence.run.call(call).op) {
+            Some(Op::MemberAdd { new, .. }) => added.insert(*new),
+            Some(Op::MemberRemove { old }) => members.insert(*old),
+            _ => continue,
+        };
+    }
+    &members - &added
 }
 
 /// Whether an accepted auth change moves the user's epoch.

@@ -80,12 +80,16 @@ impl<'h> Subjects<'h> {
             | Op::Compact { .. }
             | Op::AlarmRaise { .. }
             | Op::AlarmDisarm { .. }
-            | Op::MemberList {}
+            | Op::MemberList { .. }
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
             | Op::V2 { .. }
             | Op::Leases {}
+            | Op::Observe { .. }
+            | Op::Status {}
+            | Op::Snapshot {}
+            | Op::Health { .. }
             | Op::Leader { .. } => {}
         }
     }

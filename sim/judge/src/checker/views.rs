@@ -59,15 +59,25 @@ impl Views {
         views
     }
 
-    /// A member never answers from an older state than one that it has answered from before, unless it restarts.
+    /// A member never answers from an older state than one that it has answered from before, not even after a restart, and a new
+    /// member answers nothing before it has caught up.
     fn suspect_backward(&mut self, evidence: &Evidence<'_>, findings: &mut Findings) {
-        for (number, last) in &evidence.bounds.backward {
-            let call = evidence.run.call(*number);
+        for call in evidence
+            .run
+            .calls
+            .values()
+            .filter(|call| call.is_serializable())
+        {
             let (Some(served), Some((end, _))) = (call.served, call.answer()) else {
                 continue;
             };
+            let (number, floor) = (&call.number, evidence.bounds.window(call.number).floor);
+            if served.index >= floor {
+                continue;
+            }
             let sentence = format!(
-                "{} was answered from index {}, although n{} had answered from index {last} before it was sent",
+                "{} was answered from index {}, although n{} had answered from index {floor} before, or joined a cluster \
+                 that had reached it",
                 describe::call(call),
                 served.index,
                 served.member

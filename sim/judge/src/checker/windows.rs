@@ -63,9 +63,9 @@ impl Windows {
                 continue; // `Views` judges it at that index.
             }
             let window = evidence.bounds.window(call.number);
-            // A local read may come from a look-up without a barrier.
-            let low = if call.is_serializable() {
-                window.local_low
+            // A local read may come from a look-up without a barrier. A member that lags must not call a token invalid for that.
+            let low = if call.is_serializable() && trusts_view {
+                window.local_low.max(window.floor)
             } else {
                 window.low
             };
@@ -142,7 +142,17 @@ fn explains(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal) -> bool {
         // Whoever waits for a lock and is deleted meanwhile has no right to it any more; how good the token was matters to
         // new calls.
         Refusal::PermissionDenied if call.op.place().is_some() && is_gone(pass, call) => true,
-        refusal => model.decide(call.caller(), call.op) == Err(refusal),
+        // A token is ignored while authentication is off, so its bearer waits as an anonymous caller.
+        Refusal::UserEmpty
+            if call.op.place().is_some()
+                && call.token.is_some_and(|login| !model.is_alive(login)) =>
+        {
+            model.accounts().is_enabled()
+        }
+        refusal => {
+            let refuses = |caller| model.decide(caller, call.op) == Err(refusal);
+            refuses(call.caller()) || call.op.place().is_some() && refuses(call.caller().waiting())
+        }
     }
 }
 

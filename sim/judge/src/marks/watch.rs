@@ -444,6 +444,10 @@ fn changes_auth(op: &Op) -> bool {
         | Op::PutWith { .. }
         | Op::Get { .. }
         | Op::GetWith { .. }
+        | Op::Observe { .. }
+        | Op::Status {}
+        | Op::Snapshot {}
+        | Op::Health { .. }
         | Op::Leader { .. }
         | Op::Delete { .. }
         | Op::Txn { .. }
@@ -463,7 +467,7 @@ fn changes_auth(op: &Op) -> bool {
         | Op::Compact { .. }
         | Op::AlarmRaise { .. }
         | Op::AlarmDisarm { .. }
-        | Op::MemberList {}
+        | Op::MemberList { .. }
         | Op::Alarms {}
         | Op::MoveLeader { .. }
         | Op::Defragment {}

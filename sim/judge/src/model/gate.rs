@@ -12,12 +12,14 @@ impl Model {
         if !self.accounts.is_enabled() || matches!(op, Op::AuthStatus {}) {
             return Ok(());
         }
-        let Caller::Bearer { login } = caller else {
-            return Err(Refusal::UserEmpty);
+        let (login, is_valid) = match caller {
+            Caller::Anonymous => return Err(Refusal::UserEmpty),
+            Caller::Bearer { login } => (login, self.is_alive(login)),
+            Caller::Waiter { login } => (login, self.is_of_current_epoch(login)),
         };
         let token = self
             .token(login)
-            .filter(|_| self.is_alive(login))
+            .filter(|_| is_valid)
             .ok_or(Refusal::InvalidToken)?;
         // Only a certificate can name a user that there is not.
         if self.accounts.user(&token.user).is_none() && !touches_keys(op) && !needs_name_alone(op) {
@@ -25,9 +27,10 @@ impl Model {
         }
         // The keys that hang on leases are keys that the call touches.
         let in_full = &*self.keys.in_full(op);
-        let is_old = token
-            .claim
-            .is_some_and(|claim| claim < self.accounts.revision());
+        let is_old = matches!(caller, Caller::Bearer { .. })
+            && token
+                .claim
+                .is_some_and(|claim| claim < self.accounts.revision());
         if is_old && self.needs_newest_claim(&token.user, op, in_full) {
             Err(Refusal::OldRevision)
         } else if self.accounts.may(&token.user, in_full) {
@@ -49,7 +52,7 @@ impl Model {
                 let touches = matches!(in_full, Op::Txn { success, .. } if !success.is_empty());
                 touches && !self.accounts.is_admin(user)
             }
-            Op::Leader { .. } => true,
+            Op::Leader { .. } | Op::Observe { .. } => true,
             op => op.is_data() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. }),
         }
     }
@@ -62,7 +65,7 @@ fn touches_keys(op: &Op) -> bool {
 
 /// Whether anybody may ask who says who that is: to look after the cluster is everybody's business, to change it is not.
 fn needs_name_alone(op: &Op) -> bool {
-    matches!(op, Op::MemberList {} | Op::Alarms {})
+    matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
 impl Accounts {

@@ -24,7 +24,7 @@ impl Keyspace {
                 attached.map(get).collect()
             }
             Op::Put { .. } | Op::PutWith { .. } => self.put_in_full(op),
-            Op::Leader { name } => vec![get_range(
+            Op::Leader { name } | Op::Observe { name, .. } => vec![get_range(
                 format!("{name}/").into(),
                 format!("{name}0").into(),
             )],

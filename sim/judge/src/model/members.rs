@@ -2,10 +2,13 @@
 
 use super::refusal::Refusal;
 use crate::record::Op;
+use crate::text::Text;
 use imbl::OrdSet;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
+    /// The members that the cluster was created with; empty if they are unknown.
+    pub(super) founders: OrdSet<u64>,
     added: OrdSet<u64>,
     /// Those that were added and have no vote yet.
     learners: OrdSet<u64>,
@@ -17,6 +20,22 @@ pub(super) struct Members {
 }
 
 impl Members {
+    /// Names of the current members, in order; none if the founders are unknown.
+    pub(super) fn names(&self) -> Vec<Text> {
+        if self.founders.is_empty() {
+            return Vec::new();
+        }
+        let founders = self
+            .founders
+            .clone()
+            .relative_complement(self.removed.clone());
+        let members = founders.union(self.added.clone());
+        members
+            .iter()
+            .map(|member| format!("n{member}").into())
+            .collect()
+    }
+
     /// Whether a change can be made, if its caller may ask for it.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         match op {

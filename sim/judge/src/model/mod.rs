@@ -41,6 +41,21 @@ pub(crate) enum Caller {
         /// Call number of the login.
         login: u64,
     },
+    /// The bearer of a token who has been waiting for a lock or an election. The token's age does not matter any more.
+    Waiter {
+        /// Call number of the login.
+        login: u64,
+    },
+}
+
+impl Caller {
+    /// The same caller after it has begun to wait for a lock or an election.
+    pub(crate) fn waiting(self) -> Caller {
+        match self {
+            Caller::Bearer { login } => Caller::Waiter { login },
+            other => other,
+        }
+    }
 }
 
 /// Replicated state after one log index. It is persistent: a clone shares everything with its original and costs nothing
@@ -66,6 +81,11 @@ impl Model {
             tokens: Tokens::new(rules),
             ..Model::default()
         }
+    }
+
+    /// Sets the members that the cluster was created with. Without them, the model lists no members.
+    pub(crate) fn set_founders(&mut self, founders: impl IntoIterator<Item = u64>) {
+        self.members.founders = founders.into_iter().collect();
     }
 
     /// Users, roles and the flag.
@@ -226,11 +246,15 @@ impl Model {
             | Op::RoleList {}
             | Op::LeaseTimeToLive { .. }
             | Op::Leases {}
-            | Op::MemberList {}
+            | Op::MemberList { .. }
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
             | Op::V2 { .. }
+            | Op::Observe { .. }
+            | Op::Status {}
+            | Op::Snapshot {}
+            | Op::Health { .. }
             | Op::Leader { .. }
             | Op::Watch { .. }
             | Op::WatchWith { .. } => self.look_up(op),
@@ -273,7 +297,13 @@ impl Model {
 
     /// Whether the token of `login` is good now: it has not ended, and its user is in an epoch that it belongs to.
     pub(crate) fn is_alive(&self, login: u64) -> bool {
-        let held = self.token(login).filter(|token| token.end.is_none());
+        self.token(login).is_some_and(|token| token.end.is_none())
+            && self.is_of_current_epoch(login)
+    }
+
+    /// Whether the user of the token of `login` is in an epoch that the token belongs to, even if the token has expired.
+    fn is_of_current_epoch(&self, login: u64) -> bool {
+        let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {
             return true;
         }
@@ -334,6 +364,7 @@ impl Model {
                 reply.auth = Some(AuthStatus { enabled, revision });
             }
             Op::Leader { name } => reply.kvs.extend(self.keys.holder(name).cloned()),
+            Op::MemberList { .. } => reply.names = self.members.names(),
             Op::UserGet { user } => reply.names = self.accounts.roles_of(user),
             Op::UserList {} => reply.names = self.accounts.user_names(),
             Op::RoleGet { role } => reply.permissions = self.accounts.permissions_of(role),

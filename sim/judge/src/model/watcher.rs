@@ -68,7 +68,7 @@ impl Model {
         };
         match self.accounts.epoch(name) {
             Some(now) if now > *last_epoch => Err(Refusal::InvalidToken),
-            Some(_) if self.accounts.may(name, op) => Ok(()),
+            Some(_) if self.accounts.may(name, &self.keys.in_full(op)) => Ok(()),
             _ => Err(Refusal::PermissionDenied),
         }
     }

@@ -11,7 +11,7 @@ mod v2;
 
 pub use compare::{Compare, Condition, Operand, Relation};
 pub use message::{MessageEnd, Messages};
-pub use op::{Op, place_key};
+pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
 pub use v2::V2Ask;
 

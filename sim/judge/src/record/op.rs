@@ -264,8 +264,12 @@ pub enum Op {
         /// Number of the member.
         of: u64,
     },
-    /// MemberList, linearizable. Whether it is answered counts, not who is listed.
-    MemberList {},
+    /// MemberList. The [answer](super::Reply::names) names the members, as in `n1`; histories of earlier releases leave them out.
+    MemberList {
+        /// Ask for this member's own state, without a barrier.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        serializable: bool,
+    },
     /// Alarm, to look at them.
     Alarms {},
     /// MoveLeader: only the member that leads can do it.
@@ -357,6 +361,42 @@ pub enum Op {
         /// The election.
         name: Text,
     },
+    /// Observe: the [answer](super::Reply::kvs) lists every leader of an election, and every value that it proclaims.
+    Observe {
+        /// The election.
+        name: Text,
+        /// Time for which the client listens, milliseconds.
+        for_ms: u64,
+    },
+    /// Status. The [answer](super::Reply::count) holds the applied index that the member reports.
+    Status {},
+    /// Snapshot, read to its end. The answer holds the revision of the backup.
+    Snapshot {},
+    /// A health check. The [answer](super::Reply::names) is [`HealthProbe::HEALTHY`] or empty.
+    Health {
+        /// The endpoint that is asked.
+        probe: HealthProbe,
+    },
+}
+
+/// An endpoint that reports a member's health.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum HealthProbe {
+    /// `grpc.health.v1.Health/Check`.
+    Grpc,
+    /// `/health?serializable=true`.
+    Health,
+    /// `/readyz`.
+    Readyz,
+    /// `/livez`.
+    Livez,
+}
+
+impl HealthProbe {
+    /// The only name in the answer of a member that reports itself healthy.
+    pub const HEALTHY: &str = "healthy";
 }
 
 impl Op {
@@ -373,6 +413,7 @@ impl Op {
             | Op::Campaign { .. }
             | Op::Proclaim { .. }
             | Op::Leader { .. }
+            | Op::Observe { .. }
             | Op::Resign { .. } => true,
             Op::Put { lease, .. } | Op::PutWith { lease, .. } => *lease != 0,
             Op::Txn {
@@ -463,7 +504,13 @@ impl Op {
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
-            Op::MemberList {} | Op::Alarms {} | Op::MoveLeader { .. } | Op::Defragment {}
+            Op::MemberList { .. }
+                | Op::Alarms {}
+                | Op::MoveLeader { .. }
+                | Op::Defragment {}
+                | Op::Status {}
+                | Op::Snapshot {}
+                | Op::Health { .. }
         )
     }
 
@@ -499,7 +546,12 @@ impl Op {
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).all(is_local_get),
-            Op::Watch { .. } | Op::WatchWith { .. } => true,
+            Op::Watch { .. }
+            | Op::WatchWith { .. }
+            | Op::Status {}
+            | Op::Snapshot {}
+            | Op::Health { .. } => true,
+            Op::MemberList { serializable } => *serializable,
             op => is_local_get(op),
         }
     }

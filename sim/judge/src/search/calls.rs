@@ -136,6 +136,8 @@ fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unread
         "is about leases, and what clients saw does not tell when those end"
     } else if let Op::Watch { .. } = op {
         "is answered from many states, one after the other"
+    } else if op.is_maintenance() && op.is_local() {
+        "reports the state of one member, which the search does not follow"
     } else if op.has_options() {
         "has options that the search does not know"
     } else if forgets && asks_for_the_past(op) {

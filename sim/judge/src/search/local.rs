@@ -1,6 +1,6 @@
 //! Reads of a member's own state, held against an order that was found: each must show one of the states that the order
 //! passes through up to the read's end, and a member must not go back behind what it has answered. Another order might do
-//! where this one does not, and a member that restarts may go back, so a read that does not fit proves nothing.
+//! where this one does not, so a read that does not fit proves nothing.
 
 use super::calls::Call;
 use super::solve::{Solved, solve};

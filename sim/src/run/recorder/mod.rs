@@ -412,7 +412,12 @@ impl Record {
 
 /// The call that a member names; none for a call that is not ours.
 fn number(call: &str) -> Option<u64> {
-    call.parse().ok()
+    // Renewals on one keep-alive stream have the ids `FIRST/POSITION`, and consecutive numbers.
+    let (first, position) = call.split_once('/').unwrap_or((call, "0"));
+    first
+        .parse::<u64>()
+        .ok()?
+        .checked_add(position.parse().ok()?)
 }
 
 fn user(command: &Command) -> Text {

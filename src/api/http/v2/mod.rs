@@ -14,11 +14,16 @@ mod users;
 use crate::api::service::Api;
 use crate::state::v2::V2Auth;
 use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use axum::routing::any;
+use http::StatusCode;
 use request::V2;
 use std::sync::Arc;
 
 pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
+    let v2 = V2 { api, auth };
     Router::new()
         .route("/v2/keys", any(keys::answer))
         .route("/v2/keys/", any(keys::answer))
@@ -38,5 +43,17 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
         .route("/v2/stats/self", any(members::own_statistics))
         .route("/v2/stats/leader", any(members::leader_statistics))
         .route("/v2/stats/store", any(members::store_statistics))
-        .with_state(V2 { api, auth })
+        .route_layer(from_fn_with_state(v2.clone(), hold_until_caught_up))
+        .with_state(v2)
+}
+
+/// Holds a request while the member starts.
+async fn hold_until_caught_up(State(v2): State<V2>, request: Request, next: Next) -> Response {
+    match v2.api.hold_until_caught_up(v2.api.v2_deadline()).await {
+        Ok(()) => next.run(request).await,
+        Err(cause) => error::message(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &format!("etcdserver: {cause}"),
+        ),
+    }
 }

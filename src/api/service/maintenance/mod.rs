@@ -113,7 +113,8 @@ impl Api {
             leader: status.leader,
             raft_index: status.last_index,
             raft_term: status.term,
-            raft_applied_index: status.applied_index,
+            // The status is published just after the view.
+            raft_applied_index: status.applied_index.max(view.applied_index()),
             errors,
             db_size_in_use: bytes(status.db_size_in_use),
             is_learner: self.is_learner(),
@@ -156,6 +157,15 @@ impl Api {
         call: &Call,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
     ) -> Result<Pieces, ApiError> {
+        loop {
+            if let Some(pieces) = self.try_snapshot(call).await? {
+                return Ok(pieces);
+            }
+        }
+    }
+
+    /// Returns `None` if authentication was enabled after the caller was let in: that takes a new decision, with a quorum.
+    async fn try_snapshot(&self, call: &Call) -> Result<Option<Pieces>, ApiError> {
         let view = self.state_to_save(call).await?;
         let Resolved { caller, view } = self.resolve(call, view).await?;
         self.served(call, &view);
@@ -163,9 +173,13 @@ impl Api {
         let permit = Arc::clone(&self.backups).try_acquire_owned();
         let permit = permit.map_err(|_| NodeError::TooManyRequests)?;
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
+        if state.auth_enabled() && !view.state.auth_enabled() {
+            return Ok(None);
+        }
         // It may be newer than what the caller was allowed on, and holds what only an administrator may have.
+        self.served_at(call, state.meta().applied_index);
         state.pass(const { Gate::of("Snapshot") }, &caller)?;
-        Ok(Pieces {
+        Ok(Some(Pieces {
             header: self.header(state.meta().kv_revision, view.term),
             left: backup.left(),
             backup: Some(backup),
@@ -173,7 +187,7 @@ impl Api {
             version: self.version(),
             read: Bytes::new(),
             _permit: permit,
-        })
+        }))
     }
 
     /// The state in which it is decided who may have a backup. What a member has from a time without auth, anybody could read then:

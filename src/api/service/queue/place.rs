@@ -188,8 +188,11 @@ impl Api {
                 return;
             };
             match self.propose_apart(call, caller, op.clone()).await {
-                // Auth has changed since that view, so there is a newer one.
+                // Auth has changed or the token has expired since that view, so a newer one decides.
                 Ok(outcome) if outcome.result == Err(ApplyError::AuthOldRevision) => {}
+                Ok(outcome)
+                    if outcome.result == Err(ApplyError::InvalidAuthToken)
+                        && !planted(Bug::LockCleanupGivesUp) => {}
                 Ok(_) | Err(NodeError::Stopped) => return,
                 Err(_) => sleep(self.node.config().election).await,
             }

@@ -38,13 +38,17 @@ const ROUNDS_MAX: usize = 8;
 impl Api {
     /// A request that begins now.
     pub(in crate::api) fn v2_ask(&self, auth: V2Auth, who: Presented, id: String) -> Ask {
-        let deadline = Instant::now() + self.node.config().request_timeout();
         Ask {
             auth,
             who,
             id,
-            deadline,
+            deadline: self.v2_deadline(),
         }
+    }
+
+    /// Deadline of a request that begins now.
+    pub(in crate::api) fn v2_deadline(&self) -> Instant {
+        Instant::now() + self.node.config().request_timeout()
     }
 
     /// Changes a key. Gives the change, and whether the client may know what was there before.

@@ -51,6 +51,8 @@ struct Watch {
     number: u64,
     range: RawRange,
     wishes: Wishes,
+    /// First revision that the client asked for, or 0.
+    start_revision: i64,
     /// Say how far it is when nothing happens.
     progress_notify: bool,
     /// Whether it has been told something since the last round of progress.
@@ -96,6 +98,9 @@ where
 
     async fn answer(&mut self) -> Result<Option<Answer>, ApiError> {
         loop {
+            if self.stream.has_missed_auth_changes() {
+                return Err(ApiError::WatchInterrupted);
+            }
             if let Some(answer) = self.ready.pop_front() {
                 return Ok(Some(answer));
             }
@@ -195,6 +200,7 @@ where
             number,
             range,
             wishes: Wishes::of(&message),
+            start_revision: start,
             progress_notify: message.progress_notify,
             told: false,
             ended: None,
@@ -330,11 +336,22 @@ where
         }
     }
 
-    /// Says how far the stream is, if every watch has been told everything.
+    /// Sends a progress notification for one watch, or for the whole stream with [`NO_WATCH`], if every event has been sent.
+    ///
+    /// Clients resume a broken watch after the last revision that they were told. A notification below a watch's start revision
+    /// would therefore move the watch back, and is withheld.
     fn progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.behind.is_empty()) else {
             return false;
         };
+        let starts_later = |watch: &Watch| watch.start_revision > revision;
+        let is_early = match id {
+            NO_WATCH => self.watches.values().any(starts_later),
+            id => self.watches.get(&id).is_some_and(starts_later),
+        };
+        if is_early && !planted(Bug::ProgressBelowStart) {
+            return false;
+        }
         let mut header = self.api.view_header(&self.stream.view());
         header.revision = revision + i64::from(planted(Bug::RequestOptionsD));
         self.ready.push_back(answers::progress(header, id));

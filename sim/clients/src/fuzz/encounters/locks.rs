@@ -3,8 +3,7 @@
 
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
-use crate::fuzz::profile::Profile;
-use crate::plan::{Client, MemberName, Members, Span, Step, Tokens, When};
+use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
@@ -26,26 +25,9 @@ const ELECTIONS: f64 = 0.4;
 /// Share of the locks that are given back; others end with their lease.
 const UNLOCKED: f64 = 0.6;
 
-/// A token that lives as long outlives every wait. Of one that ends meanwhile the judge does not know that it may still delete
-/// a key.
-const TOKEN_TTL_MS_MIN: u64 = 60_000;
-
-/// As many tokens as no plan asks for.
-const TOKENS_MIN: u64 = 1_000;
-
 /// Adds the clients, or leaves everything as it is.
-pub(in crate::fuzz) fn add(
-    profile: Profile,
-    clients: &mut Vec<Client>,
-    tokens: &Tokens,
-    rng: &mut Rng,
-) {
-    let mut steps = clients.iter().flat_map(|client| &client.steps);
-    let tokens_last = tokens.ttl_ms >= TOKEN_TTL_MS_MIN
-        && tokens.per_user_max >= TOKENS_MIN
-        && tokens.total_max >= TOKENS_MIN
-        && !steps.any(|step| matches!(step.op, Op::AuthDisable {} | Op::ChangePassword { .. }));
-    if profile == Profile::Jwt || !tokens_last || !rng.chance(SEEDS) {
+pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
+    if !rng.chance(SEEDS) {
         return;
     }
     let is_election = rng.chance(ELECTIONS);

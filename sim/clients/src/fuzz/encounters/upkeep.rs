@@ -4,7 +4,6 @@
 use crate::chance::Rng;
 use crate::fuzz::cast::{USERS, login_as};
 use crate::fuzz::menu::Menu;
-use crate::fuzz::profile::Profile;
 use crate::plan::{Client, Cluster, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 
@@ -32,14 +31,8 @@ const KINDS: [(u64, Kind); 5] = [
 ];
 
 /// Adds who looks after the cluster, or leaves everything as it is. They come last, so that the others stay who they are.
-pub(in crate::fuzz) fn add(
-    profile: Profile,
-    clients: &mut Vec<Client>,
-    cluster: &Cluster,
-    rng: &mut Rng,
-) {
-    // Members that cannot sign tokens ask for logins with more thought.
-    if profile == Profile::Jwt || !rng.chance(SEEDS) {
+pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+    if !rng.chance(SEEDS) {
         return;
     }
     let menu = Menu::some_of(&KINDS, rng);
@@ -92,7 +85,9 @@ fn client(
 
 fn op(kind: Kind, cluster: &Cluster, rng: &mut Rng) -> Op {
     match kind {
-        Kind::MemberList => Op::MemberList {},
+        Kind::MemberList => Op::MemberList {
+            serializable: false,
+        },
         Kind::Alarms => Op::Alarms {},
         Kind::MoveLeader => Op::MoveLeader {
             to: rng.between(1, cluster.members),

@@ -14,10 +14,10 @@ use gatehouse_judge::record::Op;
 fn seeds(profile: Profile) -> f64 {
     match profile {
         Profile::Default => 0.2,
-        Profile::Auth => 0.1,
+        Profile::Auth | Profile::Jwt => 0.1,
         Profile::Disk => 0.3,
-        // The members of the one differ in what they can sign; the other has nobody who could change them.
-        Profile::Jwt | Profile::V2 => 0.0,
+        // Its clients use the v2 API only, which cannot change the members.
+        Profile::V2 => 0.0,
     }
 }
 

@@ -3,6 +3,7 @@
 //! steps in the right order.
 
 mod accounts;
+mod keep_alives;
 mod queues;
 mod relay;
 mod requests;
@@ -15,7 +16,7 @@ mod workload;
 use super::cast::Cast;
 use super::menu::Menu;
 use super::profile::Profile;
-use super::signed;
+use super::{pollers, signed};
 use crate::chance::Rng;
 use crate::plan::{Plan, Span};
 use stage::Stage;
@@ -32,9 +33,10 @@ enum Topic {
     Queues,
     Tokens,
     Upkeep,
+    KeepAlives,
 }
 
-const TOPICS: [(u64, Topic); 8] = [
+const TOPICS: [(u64, Topic); 9] = [
     (3, Topic::Keys),
     (4, Topic::Accounts),
     (4, Topic::Leases),
@@ -43,6 +45,7 @@ const TOPICS: [(u64, Topic); 8] = [
     (4, Topic::Queues),
     (3, Topic::Tokens),
     (1, Topic::Upkeep),
+    (1, Topic::KeepAlives),
 ];
 
 /// Share of the default profile's plans with signed tokens.
@@ -51,13 +54,11 @@ const SIGNED: f64 = 0.3;
 /// Fills a plan in which nobody does anything.
 pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
     let is_signed = profile == Profile::Jwt || profile == Profile::Default && rng.chance(SIGNED);
-    let mut topics = TOPICS.to_vec();
-    // The judge does not know that a member may clean up after a waiter whose signed token has become old.
-    topics.retain(|(_, topic)| !is_signed || *topic != Topic::Queues);
-    let topic = Menu::all_of(&topics).draw(rng);
+    let topic = Menu::all_of(&TOPICS).draw(rng);
     let trouble = match topic {
         // An alarm whose end is lost would stay for ever.
         Topic::Upkeep => Trouble::None,
+        Topic::KeepAlives => rng.one_of(&[Trouble::None, Trouble::None, Trouble::Elections]),
         Topic::Freshness => rng.one_of(&[Trouble::Elections, Trouble::LateMessages, Trouble::Lag]),
         // A snapshot takes open watches over changes that their member never applied.
         Topic::Watches if rng.chance(0.25) => Trouble::Snapshot,
@@ -78,6 +79,11 @@ pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
         Topic::Queues => queues::add(&mut stage, rng),
         Topic::Tokens => tokens::add(&mut stage, rng),
         Topic::Upkeep => upkeep::add(&mut stage, rng),
+        Topic::KeepAlives => keep_alives::add(&mut stage, rng),
+    }
+    if let Some(member) = stage.starting {
+        let poller = pollers::poller("poller", member, 24, stage.lasts_ms, rng);
+        stage.plan.clients.push(poller);
     }
     if stage.plan.cluster.members > 1
         && matches!(topic, Topic::Accounts | Topic::Freshness | Topic::Tokens)

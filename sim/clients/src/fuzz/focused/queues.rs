@@ -46,6 +46,12 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
                 vec![Op::Leader { name: name() }; 10],
             )
             .retry = false;
+        let observe = Op::Observe {
+            name: name(),
+            for_ms: stage.lasts_ms,
+        };
+        let user = rng.one_of(&["boss", "alice", "alice"]);
+        stage.client(user, stage.somewhere(rng), vec![observe]);
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) struct Stage {
     pub(super) lasts_ms: u64,
     /// The member that falls behind.
     pub(super) laggard: Option<u64>,
+    /// The member that restarts or joins, if a client is to poll it meanwhile.
+    pub(super) starting: Option<u64>,
 }
 
 impl Stage {
@@ -24,6 +26,7 @@ impl Stage {
             plan,
             lasts_ms: 0,
             laggard: None,
+            starting: None,
         }
     }
 

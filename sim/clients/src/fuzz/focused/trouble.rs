@@ -22,6 +22,10 @@ pub(super) enum Trouble {
     LateMessages,
     /// The leadership moves again and again, and members lose their power just then.
     Elections,
+    /// All members lose their power, and one of them comes back long before the others.
+    Outage,
+    /// A new member joins.
+    Join,
 }
 
 impl Trouble {
@@ -38,6 +42,8 @@ impl Trouble {
             (2 * network, Trouble::Lag),
             (network, Trouble::LateMessages),
             (disks, Trouble::Elections),
+            (disks, Trouble::Outage),
+            (disks, Trouble::Join),
         ];
         Menu::all_of(&weighted).draw(rng)
     }
@@ -63,6 +69,8 @@ impl Trouble {
             Trouble::Lag => lag(stage, rng),
             Trouble::LateMessages => late_messages(stage, rng),
             Trouble::Elections => elections(stage, rng),
+            Trouble::Outage => outage(stage, rng),
+            Trouble::Join => join(stage, rng),
         }
     }
 }
@@ -78,10 +86,56 @@ fn restarts(stage: &mut Stage, rng: &mut Rng) {
             rng.between(5, 50),
         );
     }
+    stage.starting = rng.chance(0.5).then_some(1);
     // That syncs the store, so that a start reads rows instead of applying the journal again.
     if rng.chance(0.5) {
         stage.client("root", Members::One(1), vec![Op::Defragment {}; 2]);
     }
+}
+
+fn outage(stage: &mut Stage, rng: &mut Rng) {
+    let (first, at_ms) = (rng.between(1, 3), rng.between(200, 700));
+    for member in 1..=3 {
+        let for_ms = if member == first {
+            rng.between(5, 100)
+        } else {
+            rng.between(300, 900)
+        };
+        stage.fault(
+            FaultKind::Kill {
+                member: Members::One(member),
+            },
+            at_ms,
+            for_ms,
+        );
+    }
+    stage.starting = Some(first);
+}
+
+/// Adds member 4, and in some plans restarts it while it catches up.
+fn join(stage: &mut Stage, rng: &mut Rng) {
+    let (new, learner) = (4, rng.chance(0.5));
+    let label = || Some("added".to_owned());
+    stage.plan.cluster.spares = 1;
+    let operator = stage.client("root", Members::Named(MemberName::Leader), Vec::new());
+    let mut add = after(0, 300, Op::MemberAdd { new, learner });
+    add.when.label = label();
+    operator.steps.push(add);
+    if learner && rng.chance(0.5) {
+        operator
+            .steps
+            .push(after(300, 800, Op::MemberPromote { new }));
+    }
+    let at_ms = rng.between(0, 200);
+    let joins = stage.fault(FaultKind::Join { member: new }, at_ms, 0);
+    (joins.wait_for, joins.for_ms) = (label(), None);
+    if rng.chance(0.4) {
+        let kill = FaultKind::Kill {
+            member: Members::One(new),
+        };
+        stage.fault(kill, at_ms + rng.between(20, 400), 20).wait_for = label();
+    }
+    stage.starting = Some(new);
 }
 
 fn snapshot(stage: &mut Stage, rng: &mut Rng) {
@@ -91,6 +145,7 @@ fn snapshot(stage: &mut Stage, rng: &mut Rng) {
     let (from, away) = (rng.between(100, 500), rng.between(400, 900));
     if rng.chance(0.4) {
         stage.fault(FaultKind::Kill { member }, from, away);
+        stage.starting = rng.chance(0.5).then_some(laggard);
         if rng.chance(0.6) {
             interrupt_transfer(stage, laggard, from + away, rng);
         }

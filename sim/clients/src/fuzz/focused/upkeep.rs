@@ -15,7 +15,9 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
         learner(3),
         Op::MemberPromote { new: 3 },
         Op::MemberPromote { new: 2 },
-        Op::MemberList {},
+        Op::MemberList {
+            serializable: false,
+        },
         Op::MoveLeader { to: 2 },
         Op::Defragment {},
         Op::Alarms {},

@@ -7,6 +7,8 @@ use crate::chance::Rng;
 use crate::fuzz::admin_calls::AdminCalls;
 use crate::fuzz::cast::{ORDINARY, login_as};
 use crate::fuzz::menu::Menu;
+use crate::fuzz::pollers::watch_with_progress;
+use crate::plan::Members;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 use Kind::{
@@ -235,6 +237,14 @@ pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
         let watcher = stage.client(user, stage.somewhere(rng), Vec::new());
         watcher.steps.push(watch);
     }
+    // This one moves from member to member, and resumes its watch each time.
+    let everywhere = Members::Rotate((1..=stage.plan.cluster.members).collect());
+    let mut resumed = after(0, 20, watch_with_progress(stage.lasts_ms / 5));
+    (resumed.when.resume, resumed.when.repeat) = (true, Some(6));
+    stage
+        .client("root", everywhere, Vec::new())
+        .steps
+        .push(resumed);
     // An event is overdue only if the cluster was calm for a while before it as well.
     for client in stage.plan.clients[first..].iter_mut().filter(|_| is_calm) {
         client.steps[0] = after(OVERDUE_MS, OVERDUE_MS, client.steps[0].op.clone());

@@ -4,6 +4,7 @@
 mod clock;
 mod disk;
 mod retention;
+mod sending;
 mod signed;
 mod snapshot;
 mod transaction;
@@ -258,11 +259,19 @@ impl Plan {
                 &format!("client \"{}\", member", client.name),
                 &client.member,
             )?;
+            for (at, step) in client.steps.iter().enumerate() {
+                sending::check(
+                    &format!("client \"{}\", step {}", client.name, at + 1),
+                    step,
+                    Some(client),
+                )?;
+            }
             if client.copies == Some(0) {
                 return wrong(format!("client \"{}\", copies", client.name), "1 at least");
             }
         }
         for (at, step) in self.setup.iter().enumerate() {
+            sending::check(&format!("setup, step {}", at + 1), step, None)?;
             let when = &step.when;
             let others = [
                 ("after_ms", when.after_ms.is_some()),

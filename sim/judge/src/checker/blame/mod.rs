@@ -274,6 +274,7 @@ fn is_admin(op: &Op) -> bool {
             | Op::Proclaim { .. }
             | Op::Resign { .. }
             | Op::Leader { .. }
+            | Op::Observe { .. }
             | Op::Watch { .. }
             | Op::WatchWith { .. }
             | Op::Login { .. }

@@ -4,6 +4,7 @@ use super::describe;
 use super::log::Log;
 use super::run::{Call, Run};
 use crate::checker::findings::Findings;
+use crate::record::Op;
 
 /// How often a member may decide one call in a view. Once is enough; only a login starts over, and gives up after as many
 /// rounds. A refusal that is not final within them is sought for ever.
@@ -43,6 +44,8 @@ fn check_call(call: &Call<'_>, log: &Log<'_>, findings: &mut Findings) {
         }
         Some(_) => {} // The replay compares what it says.
         None if call.is_read() && call.served.is_some() => {}
+        // A health check shows no state.
+        None if matches!(call.op, Op::Health { .. }) => {}
         // What a member did for it are calls of their own.
         None if call.op.place().is_some() => {}
         None if call.proposed => {

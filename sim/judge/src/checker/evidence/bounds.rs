@@ -6,7 +6,7 @@ use super::log::Log;
 use super::run::{Call, Run};
 use crate::checker::findings::Findings;
 use crate::numbered::Numbered;
-use crate::record::{History, Op, What};
+use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
 /// The part of the log that a call may have seen.
@@ -18,6 +18,9 @@ pub(crate) struct Window {
     /// What the call's own member had applied when it was sent, if that is less: a look-up without a barrier may be
     /// as old as that.
     pub(crate) local_low: u64,
+    /// Lowest index that the call's member may answer from: the greatest one that it had answered from before the call was sent,
+    /// restarts included, and at least what the cluster had acknowledged when the member first started.
+    pub(crate) floor: u64,
     /// Greatest index that any member had applied when the call was answered.
     pub(crate) high: u64,
 }
@@ -37,8 +40,6 @@ pub(crate) struct Bounds {
     windows: Numbered<Window>,
     /// Reads from a view that is too old; the replay names the property.
     pub(crate) late_reads: BTreeMap<u64, Late>,
-    /// Local reads from an older index than one that their member had answered from before, with that index.
-    pub(crate) backward: BTreeMap<u64, u64>,
 }
 
 /// A place in the order of effects: an entry at `index`, or a look at the state just after it.
@@ -57,8 +58,10 @@ struct Progress {
     applied: u64,
     /// The same for each member.
     applied_by: BTreeMap<u64, u64>,
-    /// By member: its last start from which an answer has come, and the greatest index that it answered from since.
-    served_by: BTreeMap<u64, (u64, u64)>,
+    /// By member: the greatest index that it has answered from.
+    served_by: BTreeMap<u64, u64>,
+    /// By member: the greatest index that the cluster had acknowledged when the member first started.
+    joined_at: BTreeMap<u64, u64>,
 }
 
 impl Bounds {
@@ -79,6 +82,9 @@ impl Bounds {
                 What::Return { call, .. } => {
                     if let Some(window) = bounds.windows.get_mut(call) {
                         window.high = progress.applied.max(window.low);
+                        // The member may have started only after the call was sent.
+                        let joined_at = progress.joined_at.get(&run.call(*call).member);
+                        window.floor = window.floor.max(joined_at.copied().unwrap_or(0));
                     }
                     progress.end(run.call(*call), log);
                 }
@@ -94,6 +100,8 @@ impl Bounds {
                 }
                 What::Started { member, index } => {
                     progress.applied_by.insert(*member, *index);
+                    let acknowledged = progress.acknowledged();
+                    progress.joined_at.entry(*member).or_insert(acknowledged);
                 }
                 _ => {}
             }
@@ -113,17 +121,15 @@ impl Bounds {
         progress: &Progress,
         findings: &mut Findings,
     ) {
-        let low = progress.answered.map_or(0, |(place, _)| place.index);
+        let low = progress.acknowledged();
         let own = progress.applied_by.get(&call.member).copied().unwrap_or(0);
         let window = Window {
             low,
             local_low: low.min(own),
+            floor: progress.served_by.get(&call.member).copied().unwrap_or(0),
             high: low,
         };
         self.windows.insert(call.number, window);
-        if let Some(last) = goes_back(call, progress) {
-            self.backward.insert(call.number, last);
-        }
         let (Some(place), Some((seen, unseen))) = (place(call, log), progress.answered) else {
             return;
         };
@@ -148,15 +154,17 @@ impl Bounds {
 }
 
 impl Progress {
+    /// Greatest index at which an answered call stands.
+    fn acknowledged(&self) -> u64 {
+        self.answered.map_or(0, |(place, _)| place.index)
+    }
+
     fn end(&mut self, call: &Call<'_>, log: &Log<'_>) {
         if call.answer().is_none() {
             return;
         }
-        if let Some(served) = call.served {
-            // An answer on its way may outlive the member that gave it.
-            let last = self.served_by.entry(served.member).or_default();
-            *last = (served.boot, served.index).max(*last);
-        }
+        let last = self.served_by.entry(call.member).or_default();
+        *last = revealed_index(call, log).max(*last);
         let place = place(call, log).map(|place| (place, call.number));
         // Of equal places the first call is the better witness.
         if place.map(|(place, _)| place) > self.answered.map(|(place, _)| place) {
@@ -165,12 +173,24 @@ impl Progress {
     }
 }
 
-/// The index that a local read's member had answered from before, if the read is from an older one.
-fn goes_back(call: &Call<'_>, progress: &Progress) -> Option<u64> {
-    let (served, _) = call.served.zip(call.answer())?;
-    let (boot, last) = *progress.served_by.get(&served.member)?;
-    let is_older = boot == served.boot && served.index < last;
-    (call.is_serializable() && is_older).then_some(last)
+/// Greatest index whose state an answered call has shown to its client: that of its view, its entry, or its last watch event.
+fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
+    let view = call.served.map(|served| served.index);
+    let last_event = match call.answer() {
+        Some((_, Outcome::Ok(reply))) => reply
+            .watched
+            .as_ref()
+            .and_then(|watched| watched.changes.last()),
+        _ => None,
+    };
+    let entry = match last_event {
+        Some(event) => log
+            .entries()
+            .find(|entry| entry.applied.kv_revision >= event.revision),
+        None => log.decisive(call.number),
+    };
+    view.max(entry.map(|entry| entry.applied.index))
+        .unwrap_or(0)
 }
 
 /// Where a call stands, if the order of effects binds it.
@@ -185,6 +205,13 @@ pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
     }
     let served = call.served?;
     let index = served.index;
-    let is_local = call.is_serializable() || matches!(call.op, Op::Login { .. });
+    let is_local = match call.op {
+        Op::Login { .. } => true,
+        // With authentication on, a member needs a quorum to hand out a backup.
+        Op::Snapshot {} => !log
+            .entry(index)
+            .is_some_and(|entry| entry.applied.auth_enabled),
+        _ => call.is_serializable(),
+    };
     (call.tells_of_state() && !is_local).then_some(Place { index, after: true })
 }

@@ -1,6 +1,6 @@
 //! How far each member had applied at each event.
 
-use super::run::Moment;
+use super::run::{Call, Moment};
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
@@ -35,6 +35,20 @@ impl Reach {
         self.members
             .get(&member)
             .map_or(0, |steps| before(steps, event))
+    }
+
+    /// Greatest index that the call's member had applied at any moment of the call.
+    pub(crate) fn most_during(&self, call: &Call<'_>) -> u64 {
+        let steps = self
+            .members
+            .get(&call.member)
+            .map_or(&[][..], Vec::as_slice);
+        let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
+        let first = steps.partition_point(|(at, _)| at.event < call.invoked.event);
+        let during = steps[first..].iter().take_while(|(at, _)| at.event < end);
+        during
+            .map(|(_, index)| *index)
+            .fold(before(steps, call.invoked.event), u64::max)
     }
 
     /// The first moment, from an event on, at which the member takes note of how far it is and has applied the index.

@@ -3,7 +3,7 @@
 
 use crate::model::{Caller, Refusal};
 use crate::numbered::Numbered;
-use crate::record::{Event, History, Op, Outcome, Signed, What};
+use crate::record::{Compare, Event, History, Op, Operand, Outcome, Signed, What};
 use crate::sequence::Sequence;
 use std::collections::BTreeMap;
 
@@ -21,8 +21,8 @@ pub(crate) struct Moment {
 pub(crate) struct Served {
     pub(crate) member: u64,
     pub(crate) index: u64,
-    /// How often the member had started by then. What it answered from before its last start binds it no more.
-    pub(crate) boot: u64,
+    /// Applied index in the member's store at its last start.
+    pub(crate) start_index: u64,
 }
 
 /// One call.
@@ -87,6 +87,27 @@ impl Call<'_> {
         self.op.is_local()
     }
 
+    /// Whether it is the transaction with which a member deletes the key of a client that has stopped waiting for a lock or an
+    /// election (`sim/src/run/recorder/steps.rs`).
+    pub(crate) fn is_queue_cleanup(&self) -> bool {
+        let Op::Txn {
+            compare, success, ..
+        } = self.op
+        else {
+            return false;
+        };
+        let compares_last_write = matches!(
+            &compare[..],
+            [Compare {
+                equals: Operand::ModRevision(_),
+                ..
+            }]
+        );
+        compares_last_write
+            && matches!(success[..], [Op::Delete { .. }])
+            && self.client.contains(" by n")
+    }
+
     /// Whether the call can be answered without an entry.
     pub(crate) fn is_read(&self) -> bool {
         match self.op {
@@ -100,6 +121,7 @@ impl Call<'_> {
             | Op::LeaseTimeToLive { .. }
             | Op::Leases {}
             | Op::Leader { .. }
+            | Op::Observe { .. }
             | Op::Watch { .. }
             | Op::WatchWith { .. } => true,
             Op::Txn {
@@ -125,8 +147,8 @@ pub(crate) struct Run<'h> {
     pub(crate) certificates: BTreeMap<u64, &'h str>,
     /// The certificates of clients that have one.
     certified: BTreeMap<&'h str, u64>,
-    /// How often each member has started so far.
-    boots: BTreeMap<u64, u64>,
+    /// Applied index in each member's store at its last start so far.
+    start_indexes: BTreeMap<u64, u64>,
 }
 
 /// Certificates are numbered from here on, far above all calls.
@@ -203,7 +225,9 @@ impl<'h> Run<'h> {
                 call,
                 index,
             } => self.serve(*member, *call, *index),
-            What::Started { member, .. } => *self.boots.entry(*member).or_default() += 1,
+            What::Started { member, index } => {
+                self.start_indexes.insert(*member, *index);
+            }
             What::Certified { client, user } => {
                 let number = CERTIFICATES + self.certificates.len() as u64;
                 self.certificates.insert(number, user);
@@ -245,7 +269,7 @@ impl<'h> Run<'h> {
     }
 
     fn serve(&mut self, member: u64, call: u64, index: u64) {
-        let boot = self.boots.get(&member).copied().unwrap_or(0);
+        let start_index = self.start_indexes.get(&member).copied().unwrap_or(0);
         // A client that gave up saw nothing of a later answer.
         if let Some(call) = self.calls.get_mut(&call)
             && call.returned.is_none()
@@ -258,10 +282,14 @@ impl<'h> Run<'h> {
             {
                 return;
             }
+            // An observer is let in by a read. The watch that follows can only end its stream.
+            if matches!(call.op, Op::Observe { .. }) && call.decisions > 1 {
+                return;
+            }
             call.served = Some(Served {
                 member,
                 index,
-                boot,
+                start_index,
             });
         }
     }

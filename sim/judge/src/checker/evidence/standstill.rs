@@ -32,8 +32,8 @@ pub(super) fn check(
     if end.at_us.saturating_sub(healed.at_us) < WITHIN_US {
         return;
     }
-    let voiceless = voiceless(run, log);
-    for member in up(&history.events).difference(&voiceless) {
+    let removed = removed(run, log);
+    for member in up(&history.events).difference(&removed) {
         let Some((last, index)) = reach.last(*member) else {
             continue;
         };
@@ -86,25 +86,13 @@ fn ends(what: &str, member: u64) -> bool {
     said.is_some_and(|said| ends.iter().any(|end| said.starts_with(end)))
 }
 
-/// Members without a vote: removed, or learners to the end. Nobody waits for them, and a removed one may never hear of it.
-fn voiceless(run: &Run<'_>, log: &Log<'_>) -> BTreeSet<u64> {
-    let mut voiceless = BTreeSet::new();
-    for entry in log.entries().filter(|entry| entry.is_ok()) {
-        match entry.call.map(|call| run.call(call).op) {
-            Some(
-                Op::MemberRemove { old: member }
-                | Op::MemberAdd {
-                    new: member,
-                    learner: true,
-                },
-            ) => {
-                voiceless.insert(*member);
-            }
-            Some(Op::MemberPromote { new }) => {
-                voiceless.remove(new);
-            }
-            _ => {}
-        }
-    }
-    voiceless
+/// Members that were removed. The cluster sends them nothing any more.
+fn removed(run: &Run<'_>, log: &Log<'_>) -> BTreeSet<u64> {
+    let accepted = log.entries().filter(|entry| entry.is_ok());
+    accepted
+        .filter_map(|entry| match run.call(entry.call?).op {
+            Op::MemberRemove { old } => Some(*old),
+            _ => None,
+        })
+        .collect()
 }

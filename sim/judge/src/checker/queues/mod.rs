@@ -9,7 +9,7 @@ use super::findings::Findings;
 use super::pass::Pass;
 use crate::checker::evidence::describe::Mistake;
 use crate::model::Keyspace;
-use crate::noncommittal::NOT_LEADER;
+use crate::noncommittal::{NOT_LEADER, SESSION_EXPIRED};
 use crate::record::{Op, Outcome, Pair, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -26,6 +26,8 @@ pub(super) struct Queues {
     closing: BTreeMap<u64, Vec<u64>>,
     /// Those that are open and that no state has explained yet.
     waiting: Vec<u64>,
+    /// Calls that were told that their key is gone, by the last index that they may have been answered from.
+    expired: BTreeMap<u64, Vec<u64>>,
     /// Calls that were given up, by the index after which nothing may be left of them.
     left: BTreeMap<u64, Vec<u64>>,
 }
@@ -50,6 +52,9 @@ impl Queues {
                 opening.push(call.number);
                 let closing = queues.closing.entry(window.high).or_default();
                 closing.push(call.number);
+            } else if error_text(outcome) == Some(SESSION_EXPIRED) {
+                let last = evidence.bounds.window(call.number).high;
+                queues.expired.entry(last).or_default().push(call.number);
             } else if wished(call.op).is_some() && !is_unknown_to_member(outcome) {
                 // A member that is disturbed may be slow to clear up, and one that dies never does.
                 let over_us = end.at_us.saturating_add(SLACK_US);
@@ -114,6 +119,20 @@ impl Queues {
             );
             findings.violation(end.event, "P19", &sentence, vec![*number]);
         }
+        for number in self
+            .expired
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = run.call(*number);
+            if let Some((end, _)) = call.returned.filter(|_| has_own_key(pass, call)) {
+                let sentence = format!(
+                    "{} was answered \"{SESSION_EXPIRED}\", but its key is still in the queue",
+                    describe::call(call)
+                );
+                findings.violation(end.event, "P19", &sentence, vec![*number]);
+            }
+        }
         for number in self.left.range(indices).flat_map(|(_, calls)| calls) {
             let call = run.call(*number);
             if let Some((end, _)) = call.returned.filter(|_| is_left(pass, call)) {
@@ -157,10 +176,30 @@ fn may_be_granted(pass: &Pass<'_>, call: &Call<'_>, name: &str, own: &Pair) -> b
 
 /// Whether somebody who spoke as a leader was told that it is none.
 fn is_deposed(op: &Op, outcome: &Outcome) -> bool {
-    let (Outcome::Refused { message, .. } | Outcome::Unknown { message, .. }) = outcome else {
+    matches!(op, Op::Proclaim { .. }) && error_text(outcome) == Some(NOT_LEADER)
+}
+
+fn error_text(outcome: &Outcome) -> Option<&str> {
+    match outcome {
+        Outcome::Refused { message, .. } | Outcome::Unknown { message, .. } => Some(message),
+        Outcome::Ok(_) => None,
+    }
+}
+
+/// Whether the call's key is in the queue, and no other call with the same lease can have written it again.
+fn has_own_key(pass: &Pass<'_>, call: &Call<'_>) -> bool {
+    let Some(((name, lease), (end, _))) = wished(call.op).zip(call.returned) else {
         return false;
     };
-    matches!(op, Op::Proclaim { .. }) && message == NOT_LEADER
+    let may_have_written = |other: &Call<'_>| {
+        let was_answered_before = other.answer().is_some_and(|(at, _)| at < call.invoked);
+        other.number != call.number
+            && wished(other.op) == Some((name, lease))
+            && other.invoked < end
+            && !was_answered_before
+    };
+    pass.model.keys().pair(&place_key(name, lease)).is_some()
+        && !pass.evidence.run.calls.values().any(may_have_written)
 }
 
 /// Whether the user who waits for a turn may still read the queue and write the key in it.
@@ -248,5 +287,5 @@ fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
         && !asked_again
         && !had_it
         && !was_hindered
-        && pass.model.decide(call.caller(), &unlock).is_ok()
+        && pass.model.decide(call.caller().waiting(), &unlock).is_ok()
 }

@@ -127,6 +127,17 @@ impl<'e> Replay<'_, 'e> {
                 return Ok(());
             }
         }
+        // A member deletes a waiter's key even if the token has expired. After these two refusals it tries again.
+        let is_cleanup = call.is_queue_cleanup();
+        if is_cleanup && reported == Err(Refusal::OldRevision) && stamped < now {
+            return Ok(());
+        }
+        let caller = match is_cleanup
+            && !matches!(reported, Err(Refusal::InvalidToken | Refusal::OldRevision))
+        {
+            true => caller.waiting(),
+            false => caller,
+        };
         let expected = self.pass.model.apply(index, caller, call.op);
         let decision = Verdicted {
             index,
@@ -139,7 +150,7 @@ impl<'e> Replay<'_, 'e> {
             self.findings.accuse(accusation);
             return Err(Diverged);
         }
-        if reported.is_ok() && self.pass.needs_token(call) {
+        if reported.is_ok() && self.pass.needs_token(call) && !is_cleanup {
             let call = call.number;
             self.pass.uses.push(Use { call, index });
         }

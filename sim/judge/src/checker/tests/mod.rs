@@ -15,6 +15,7 @@ mod retention;
 mod script;
 mod snapshots;
 mod standstill;
+mod startup;
 mod tokens;
 mod watches;
 

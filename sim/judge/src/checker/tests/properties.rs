@@ -260,7 +260,13 @@ fn whoever_has_a_name_may_look_and_administrators_may_act() {
         // Who leads the judge does not know.
         ("root", MOVE_LEADER, Err(Refusal::NotLeader)),
         ("alice", MOVE_LEADER, Err(Refusal::PermissionDenied)),
-        ("alice", Op::MemberList {}, done.clone()),
+        (
+            "alice",
+            Op::MemberList {
+                serializable: false,
+            },
+            done.clone(),
+        ),
         ("alice", Op::Alarms {}, done),
         ("alice", Op::Defragment {}, Err(Refusal::PermissionDenied)),
         ("", Op::Defragment {}, Err(Refusal::UserEmpty)),
@@ -291,10 +297,20 @@ fn who_may_look_after_the_cluster_is_no_other_and_no_fewer() {
             "alice had no permission",
         ),
         ("", Op::Defragment {}, done.clone(), "P2", "an anonymous"),
-        ("", Op::MemberList {}, done, "P16", "an anonymous"),
+        (
+            "",
+            Op::MemberList {
+                serializable: false,
+            },
+            done,
+            "P16",
+            "an anonymous",
+        ),
         (
             "alice",
-            Op::MemberList {},
+            Op::MemberList {
+                serializable: false,
+            },
             Err(Refusal::PermissionDenied),
             "P16",
             "alice had the right",

@@ -125,7 +125,7 @@ fn a_local_read_must_not_mix_old_rights_with_new_data() {
 }
 
 #[test]
-fn a_member_does_not_go_back_for_local_reads_unless_it_restarts() {
+fn a_member_does_not_go_back_for_local_reads_even_after_a_restart() {
     let mut script = Script::new();
     script.done("a", 1, None, put("x", "1"));
     script.done("a", 1, None, put("x", "2"));
@@ -143,12 +143,17 @@ fn a_member_does_not_go_back_for_local_reads_unless_it_restarts() {
     script.done("a", 1, None, put("x", "2"));
     script.read_at("b", 3, None, local_get("x"), 3);
     script.restart(3, 2);
-    script.read_at("b", 3, None, local_get("x"), 2);
-    passes(&script.history());
+    let back = script.read_at("b", 3, None, local_get("x"), 2);
+    breaks(
+        &script.history(),
+        "P4",
+        &[back],
+        &["had answered from index 3"],
+    );
 }
 
 #[test]
-fn what_a_member_answered_before_its_start_does_not_bind_it_after() {
+fn calls_that_cross_a_restart_do_not_go_back_either() {
     let twice_written = || {
         let mut script = Script::new();
         script.done("a", 1, None, put("x", "1"));
@@ -162,15 +167,25 @@ fn what_a_member_answered_before_its_start_does_not_bind_it_after() {
     script.restart(3, 2);
     let answer = script.serve(call, 2);
     script.end(call, answer);
-    passes(&script.history());
+    breaks(
+        &script.history(),
+        "P4",
+        &[call],
+        &["had answered from index 3"],
+    );
     // An answer that was on its way when its member fell.
     let mut script = twice_written();
     let call = script.invoke("b", 3, None, local_get("x"));
     let answer = script.serve(call, 3);
     script.restart(3, 2);
     script.end(call, answer);
-    script.read_at("c", 3, None, local_get("x"), 2);
-    passes(&script.history());
+    let back = script.read_at("c", 3, None, local_get("x"), 2);
+    breaks(
+        &script.history(),
+        "P4",
+        &[back],
+        &["had answered from index 3"],
+    );
 }
 
 #[test]

@@ -282,13 +282,13 @@ fn no_watch_is_opened_without_the_right() {
 }
 
 #[test]
-fn what_a_snapshot_jumped_over_is_no_reason_but_where_it_ends() {
+fn revocation_that_a_snapshot_skips_ends_the_watch() {
     for granted_again in [true, false] {
         let (mut script, root) = Script::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
         let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
         script.lagging.insert(2);
-        script.done("root", 1, Some(root), revoke_role("alice", "app"));
+        let revoked = script.done("root", 1, Some(root), revoke_role("alice", "app"));
         script.done("root", 1, Some(root), put("/app/x", "1"));
         if granted_again {
             script.done("root", 1, Some(root), grant_role("alice", "app"));
@@ -297,11 +297,12 @@ fn what_a_snapshot_jumped_over_is_no_reason_but_where_it_ends() {
         script.lagging.remove(&2);
         let told = vec![change(2, "/app/x", "1")];
         watching.end(&mut script, told, None);
-        if granted_again {
-            passes(&script.history());
-        } else {
-            breaks(&script.history(), "P13", &[watching.call], &["revision 1"]);
-        }
+        breaks(
+            &script.history(),
+            "P13",
+            &[watching.call, revoked],
+            &["revision 1"],
+        );
     }
 }
 

@@ -36,6 +36,8 @@ struct Loss {
     /// Newest revision that may still be told.
     revision: i64,
     refusal: Refusal,
+    /// Index of the first state in which the member can notice it: a later one if it skips `index` by a snapshot.
+    noticed: u64,
 }
 
 /// A member's way over entries that it never applied, because a snapshot took it there.
@@ -91,19 +93,25 @@ impl Watches {
             self.compactions.push((index, compacted));
         }
         for watch in &mut self.open {
-            if watch.lost.is_none() && watch.generation != generation {
+            if watch.lost.is_none_or(|lost| index <= lost.noticed) && watch.generation != generation
+            {
                 watch.recheck(pass, &self.jumps, index);
             }
         }
         for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*number);
-            // While auth is off, a token whose time is over is no reason to refuse, and names nobody: nobody knows which it was.
-            if !pass.model.accounts().is_enabled() && expiry::may_be_over(pass.evidence, call) {
-                continue;
-            }
+            // While auth is off, an expired token is ignored. If it may have expired, the end of the watch tells whether it was.
+            let may_be_ignored =
+                !pass.model.accounts().is_enabled() && expiry::may_be_over(pass.evidence, call);
+            let ended =
+                watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
+            let watcher = match may_be_ignored && ended == Some(Refusal::UserEmpty) {
+                true => Watcher::Anonymous,
+                false => pass.model.watcher(call.caller()),
+            };
             self.open.push(Open {
                 call: *number,
-                watcher: pass.model.watcher(call.caller()),
+                watcher,
                 generation,
                 lost: None,
             });
@@ -218,13 +226,15 @@ impl Open {
             let is_over = jump.from < index && index <= jump.to;
             is_over && jump.member == call.member && during.contains(&jump.event)
         });
-        if jump.is_some_and(|jump| index < jump.to) {
-            return; // The member has never been in this state.
-        }
         self.generation = pass.model.accounts().generation();
         let Err(refusal) = pass.model.keep(&self.watcher, call.op) else {
             return;
         };
+        if let Some(lost) = &mut self.lost {
+            // The member gives the reason that holds in the snapshot's state.
+            lost.refusal = refusal;
+            return;
+        }
         // Nobody knows what of the gap lies before the change, so nothing of it may be told.
         let before = jump.and_then(|jump| pass.evidence.log.entry(jump.from));
         let revision = before.map_or(pass.model.kv_revision(), |entry| entry.applied.kv_revision);
@@ -232,6 +242,7 @@ impl Open {
             index,
             revision,
             refusal,
+            noticed: jump.map_or(index, |jump| jump.to),
         });
     }
 

@@ -1,4 +1,5 @@
-//! What the options of a watch promise: its filters, previous pairs, and progress that is never ahead of the changes.
+//! What the options of a watch promise: its filters, previous pairs, and progress that is neither ahead of the changes nor behind
+//! what the client already knows.
 
 use crate::checker::evidence::Call;
 use crate::model::Keyspace;
@@ -16,7 +17,9 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
 
 /// What is wrong with a watch whose changes are the first ones of `written`.
 pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Option<String> {
-    let (Op::WatchWith { .. }, Some((_, Outcome::Ok(reply)))) = (call.op, call.returned) else {
+    let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
+        (call.op, call.returned)
+    else {
         return None;
     };
     let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
@@ -26,10 +29,33 @@ pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Opt
             "got {change} without the pair that the key had before"
         ));
     }
-    reply
+    let ahead = reply
         .responses
         .iter()
-        .find_map(|progress| overtaken(progress, written))
+        .find_map(|progress| overtaken(progress, written));
+    ahead.or_else(|| progress_goes_back(*start_revision, reply))
+}
+
+/// Finds a progress notification below a revision that the client had reached. A client that resumed the watch from there would
+/// get events twice, or events from before its start.
+fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
+    let changes = &reply.watched.as_ref()?.changes;
+    let mut reached = reply.revision.max(start_revision.saturating_sub(1));
+    for progress in &reply.responses {
+        let last_change = usize::try_from(progress.count)
+            .ok()?
+            .checked_sub(1)
+            .and_then(|last| changes.get(last));
+        reached = reached.max(last_change.map_or(0, |change| change.revision));
+        if progress.revision < reached {
+            return Some(format!(
+                "got a progress notification for revision {}, although it had started after revision {reached} or had been told of it",
+                progress.revision
+            ));
+        }
+        reached = progress.revision;
+    }
+    None
 }
 
 fn is_previous(keys: &Keyspace, change: &Change, told: &Pair) -> bool {

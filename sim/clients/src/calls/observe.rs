@@ -1,0 +1,29 @@
+//! Observers of elections.
+
+use super::request::bytes;
+use super::{Wire, answer};
+use gatehouse::pb::v3electionpb::LeaderRequest;
+use gatehouse_judge::record::Reply;
+use gatehouse_judge::text::Text;
+use std::time::Duration;
+use tonic::Status;
+
+impl Wire<'_> {
+    /// Lists the leaders that the member reports within `for_ms`, or until the stream ends.
+    pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
+        let listening = Duration::from_millis(for_ms);
+        let mut request = self.request(LeaderRequest { name: bytes(name) });
+        request.set_timeout(self.timeout.saturating_add(listening));
+        let mut elections = self.elections.clone();
+        let mut answers = self.finish(elections.observe(request)).await?;
+        let mut reply = Reply::default();
+        let listen = async {
+            while let Ok(Some(leader)) = answers.message().await {
+                reply.kvs.extend(leader.kv.iter().map(answer::pair));
+            }
+        };
+        // Both ends of the stream leave what it has reported so far.
+        let _ = tokio::time::timeout(listening, listen).await;
+        Ok(reply)
+    }
+}

@@ -1,0 +1,148 @@
+//! Many calls in flight on one connection, and many keep-alives on one stream.
+//!
+//! In a history a client has one call open at a time, so the second call of client `a` belongs to `a#2`, and so on.
+
+use super::{Call, Called, Caller, Transport, answer};
+use futures_util::future::join_all;
+use futures_util::stream;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_judge::record::{Op, Reply, What};
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Status, Streaming};
+
+impl Caller {
+    /// Makes `count` calls like `call` at once, and waits for all of them. Calls about leases take consecutive ids.
+    pub(crate) async fn call_many(
+        &mut self,
+        transport: Transport,
+        call: Call<'_>,
+        count: u64,
+    ) -> Vec<Called> {
+        let ops: Vec<Op> = (0..count)
+            .map(|offset| with_lease_offset(call.op, offset))
+            .collect();
+        let token = call.token.map(|token| token.login);
+        let mut calls = Vec::with_capacity(ops.len());
+        for (lane, op) in (1..).zip(&ops) {
+            let client = self.lane_name(lane);
+            calls.push((
+                self.site.invoke(&client, call.member, token, op),
+                Call { op, ..call },
+            ));
+        }
+        let channel = self.channel(call.member);
+        let ended = if let Op::LeaseKeepAlive { .. } = call.op {
+            self.renew_on_one_stream(channel, &calls).await
+        } else {
+            let (this, channel) = (&*self, &channel);
+            join_all(calls.iter().map(|(number, call)| async move {
+                let answer = this.send(channel.clone(), transport, *number, *call).await;
+                let error = answer.as_ref().err().cloned();
+                (this.record_end(*number, *call, answer), error)
+            }))
+            .await
+        };
+        for error in ended.iter().filter_map(|(_, error)| error.as_ref()) {
+            self.after_failure(call.member, error);
+        }
+        ended.into_iter().map(|(called, _)| called).collect()
+    }
+
+    /// Client name of the call in position `lane`, from 1. A new name gets the client's certificate.
+    fn lane_name(&mut self, lane: u64) -> String {
+        if lane == 1 {
+            return self.name.clone();
+        }
+        let name = format!("{}#{lane}", self.name);
+        if let Some(user) = self.certificate.as_deref().filter(|_| lane > self.lanes) {
+            self.site.event(What::Certified {
+                client: name.as_str().into(),
+                user: user.into(),
+            });
+        }
+        self.lanes = self.lanes.max(lane);
+        name
+    }
+
+    /// Sends all renewals, then reads the answers. The calls have consecutive numbers, which the member's request ids
+    /// (`FIRST/POSITION`) rely on.
+    async fn renew_on_one_stream(
+        &self,
+        channel: gatehouse::platform::Channel,
+        calls: &[(u64, Call<'_>)],
+    ) -> Vec<(Called, Option<Status>)> {
+        let Some((first, call)) = calls.first() else {
+            return Vec::new();
+        };
+        let deadline = Instant::now() + call.timeout;
+        let leases = calls.iter().filter_map(|(_, call)| match call.op {
+            Op::LeaseKeepAlive { lease } => Some(*lease),
+            _ => None,
+        });
+        let requests: Vec<_> = leases.map(|id| pb::LeaseKeepAliveRequest { id }).collect();
+        let wire = self.wire(channel, *first, *call);
+        let mut client = wire.leases.clone();
+        let mut answers = wire
+            .finish(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
+            .await;
+        let mut ended = Vec::with_capacity(calls.len());
+        for ((number, call), request) in calls.iter().zip(requests) {
+            let answer = match &mut answers {
+                Ok(answers) => next_renewal(answers, request.id, deadline).await,
+                Err(status) => Err(status.clone()),
+            };
+            let error = answer.as_ref().err().cloned();
+            if error.is_some() {
+                // The member may have applied the later renewals all the same.
+                answers = Err(Status::unknown(
+                    "the stream ended before this renewal was answered",
+                ));
+            }
+            if let Some(status) = error
+                .as_ref()
+                .filter(|status| status.code() == Code::DataLoss)
+            {
+                self.site
+                    .unmet(*number, format!("call {number}: {}", status.message()));
+            }
+            ended.push((
+                self.record_end(*number, *call, answer.map(|reply| (reply, None))),
+                error,
+            ));
+        }
+        ended
+    }
+}
+
+/// Reads the answer for `lease`. An answer for another lease is a [`Code::DataLoss`].
+async fn next_renewal(
+    answers: &mut Streaming<pb::LeaseKeepAliveResponse>,
+    lease: i64,
+    deadline: Instant,
+) -> Result<Reply, Status> {
+    let answer = timeout(
+        deadline.saturating_duration_since(Instant::now()),
+        answers.message(),
+    )
+    .await;
+    let answer = answer.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
+    let answer = answer.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
+    if answer.id != lease {
+        return Err(Status::data_loss(format!(
+            "the renewal of lease {lease} was answered for lease {}",
+            answer.id
+        )));
+    }
+    Ok(Reply {
+        ttl: Some(answer.ttl),
+        ..answer::header(answer.header.as_ref())
+    })
+}
+
+fn with_lease_offset(op: &Op, offset: u64) -> Op {
+    let mut op = op.clone();
+    if let Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease } = &mut op {
+        *lease = lease.saturating_add_unsigned(offset);
+    }
+    op
+}

@@ -1,0 +1,84 @@
+//! Resumes a watch as etcd's clients do: after the last event or progress notification that they received.
+
+use gatehouse_judge::record::{Op, Outcome};
+
+/// The watch `op`, starting at `revision`.
+pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
+    let mut op = op.clone();
+    if let Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } = &mut op {
+        *start_revision = revision;
+    }
+    op
+}
+
+/// Revision at which to resume the watch `op`; `None` if it is no watch or was not created.
+pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
+    let (
+        Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
+        Outcome::Ok(reply),
+    ) = (op, outcome)
+    else {
+        return None;
+    };
+    let changes = &reply.watched.as_ref()?.changes;
+    let progress = reply
+        .responses
+        .last()
+        .filter(|progress| usize::try_from(progress.count) == Ok(changes.len()));
+    let last = progress
+        .map(|progress| progress.revision)
+        .or(changes.last().map(|change| change.revision));
+    Some(match (last, *start_revision) {
+        (Some(revision), _) => revision + 1,
+        (None, 0) => reply.revision + 1,
+        (None, start) => start,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::record::{Change, Reply, Watched};
+
+    #[test]
+    fn watch_resumes_after_the_last_event_or_progress_notification() {
+        // Start revision, revisions of events, progress as (revision, events before it), expected revision.
+        let rows = [
+            (0, &[][..], None, 11),
+            (30, &[], None, 30),
+            (3, &[4, 7], None, 8),
+            (3, &[4, 7], Some((9, 2)), 10),
+            (3, &[4, 7], Some((5, 1)), 8),
+        ];
+        for (start_revision, events, progress, expected) in rows {
+            let op = Op::Watch {
+                key: "k".into(),
+                range_end: "".into(),
+                start_revision,
+                for_ms: 1,
+            };
+            let changes = events.iter().map(|revision| Change {
+                revision: *revision,
+                ..Change::default()
+            });
+            let progress = progress.map(|(revision, count)| Reply {
+                revision,
+                count,
+                ..Reply::default()
+            });
+            let reply = Reply {
+                revision: 10,
+                responses: progress.into_iter().collect(),
+                watched: Some(Box::new(Watched {
+                    changes: changes.collect(),
+                    ..Watched::default()
+                })),
+                ..Reply::default()
+            };
+            assert_eq!(
+                next_revision(&op, &Outcome::Ok(Box::new(reply))),
+                Some(expected)
+            );
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! A client that renews many leases over one keep-alive stream, as etcd's clients do.
+
+use super::stage::{Stage, after};
+use crate::chance::Rng;
+use crate::plan::{Members, Span};
+use gatehouse_judge::record::Op;
+
+const FIRST_LEASE: i64 = 1_000;
+
+const TTL_S: i64 = 5;
+
+/// etcd's clients renew a lease after a third of its time, milliseconds.
+const RENEWAL_INTERVAL_MS: u64 = 1_600;
+
+pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
+    let cluster = &mut stage.plan.cluster;
+    (cluster.members, cluster.heartbeat_ms, cluster.election_ms) = (3, 100, 1_000);
+    let low = rng.one_of(&[5, 20, 30]);
+    stage.plan.network.latency_ms = Span {
+        low,
+        high: low + 10,
+    };
+    let (lease, count) = (FIRST_LEASE, rng.between(20, 60));
+    let mut steps = vec![after(0, 0, Op::LeaseGrant { lease, ttl: TTL_S })];
+    for _ in 0..rng.between(1, 2) {
+        steps.push(after(
+            RENEWAL_INTERVAL_MS,
+            RENEWAL_INTERVAL_MS,
+            Op::LeaseKeepAlive { lease },
+        ));
+    }
+    for step in &mut steps {
+        (step.when.in_flight, step.when.timeout_ms) = (Some(count), Some(5_000));
+    }
+    let user = rng.one_of(&["root", "alice"]);
+    let client = stage.client(user, Members::One(rng.between(1, 3)), Vec::new());
+    client.steps.extend(steps);
+    client.steps.push(after(0, 0, Op::Leases {}));
+}

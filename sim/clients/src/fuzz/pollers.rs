@@ -1,0 +1,84 @@
+//! Clients that poll one member with calls that it answers from its own state, whether it is up, starting or joining.
+
+use super::cast::{KEYS, login_as};
+use super::data_calls::local_get;
+use crate::chance::Rng;
+use crate::plan::{Client, Cluster, MemberName, Members, Span, Step};
+use gatehouse_judge::record::{HealthProbe, Op, WatchOptions};
+
+/// Share of the broad plans with a poller.
+const SEEDS: f64 = 0.25;
+
+/// Time over which a broad plan's poller spreads its calls, milliseconds: as long as faults begin.
+const BROAD_PLAN_MS: u64 = 7_000;
+
+const PROBES: [HealthProbe; 4] = [
+    HealthProbe::Grpc,
+    HealthProbe::Health,
+    HealthProbe::Readyz,
+    HealthProbe::Livez,
+];
+
+/// In some broad plans, adds a poller for any machine, spares included.
+pub(super) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+    if rng.chance(SEEDS) {
+        let member = rng.between(1, cluster.machines());
+        clients.push(poller("poller", member, 24, BROAD_PLAN_MS, rng));
+    }
+}
+
+/// A client that makes `count` calls to `member` within about `lasts_ms`, with and without a token. It logs in at the leader,
+/// since `member` may not run yet.
+pub(super) fn poller(name: &str, member: u64, count: u64, lasts_ms: u64, rng: &mut Rng) -> Client {
+    let mut login = Step::plain(login_as(rng.one_of(&["root", "root", "alice"])));
+    login.when.member = Some(Members::Named(MemberName::Leader));
+    let mut steps = vec![login];
+    for _ in 0..count {
+        let mut step = Step::plain(local_call(rng));
+        step.when.after_ms = Some(Span {
+            low: 0,
+            high: 2 * lasts_ms / count,
+        });
+        step.when.timeout_ms = Some(rng.one_of(&[100, 400]));
+        step.when.anonymous = rng.chance(0.3);
+        step.when.json = step.has_json_form() && rng.chance(0.25);
+        steps.push(step);
+    }
+    Client {
+        name: name.to_owned(),
+        certificate: None,
+        member: Members::One(member),
+        retry: false,
+        copies: None,
+        steps,
+    }
+}
+
+fn local_call(rng: &mut Rng) -> Op {
+    match rng.between(1, 20) {
+        1..=7 => local_get(rng.one_of(&KEYS)),
+        8..=10 => Op::Status {},
+        11..=13 => Op::MemberList {
+            serializable: rng.chance(0.8),
+        },
+        14..=17 => Op::Health {
+            probe: rng.one_of(&PROBES),
+        },
+        18 => Op::Snapshot {},
+        _ => watch_with_progress(40),
+    }
+}
+
+/// A watch of every key that asks for progress notifications.
+pub(super) fn watch_with_progress(for_ms: u64) -> Op {
+    Op::WatchWith {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        start_revision: 0,
+        for_ms,
+        options: WatchOptions {
+            progress: true,
+            ..WatchOptions::default()
+        },
+    }
+}

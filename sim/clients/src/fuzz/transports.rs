@@ -1,0 +1,23 @@
+//! Varies how the steps of a generated plan are sent: through the JSON gateway, or several at once.
+
+use crate::chance::Rng;
+use crate::plan::Client;
+
+/// Share of the plans that use each way.
+const SEEDS: f64 = 0.15;
+
+pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
+    let (uses_json, pipelines) = (rng.chance(SEEDS), rng.chance(SEEDS));
+    for client in clients {
+        for step in &mut client.steps {
+            if uses_json && step.has_json_form() && client.certificate.is_none() && rng.chance(0.4)
+            {
+                step.when.json = true;
+            }
+            // Calls that are sent at once are not retried, and a plan counts on the success of its retrying clients.
+            if pipelines && !client.retry && step.op.is_data() && rng.chance(0.15) {
+                step.when.in_flight = Some(rng.between(2, 8));
+            }
+        }
+    }
+}

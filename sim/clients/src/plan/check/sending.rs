@@ -1,0 +1,52 @@
+//! Validates the fields that say how a step is sent: `in_flight`, `resume` and `json`.
+
+use super::{Checked, wrong};
+use crate::plan::{Client, Step};
+use gatehouse_judge::record::Op;
+
+/// Maximum number of calls that one step sends at once.
+const IN_FLIGHT_MAX: u64 = 1_000;
+
+/// Checks a step of `client`, or of the set-up.
+pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> Checked {
+    let when = &step.when;
+    if let Some(count) = when.in_flight {
+        let field = format!("{field}, in_flight");
+        if !(1..=IN_FLIGHT_MAX).contains(&count) {
+            return wrong(field, format!("1 to {IN_FLIGHT_MAX}, not {count}"));
+        }
+        if client.is_none() {
+            return wrong(field, "set-up steps run one after the other");
+        }
+        if !step.can_pipeline() {
+            return wrong(
+                field,
+                "only calls for keys, `lease-grant`, `lease-keep-alive` and `status` can be sent at once",
+            );
+        }
+        if let Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease } = step.op
+            && (lease < 0 || lease.checked_add_unsigned(count).is_none())
+        {
+            return wrong(
+                field,
+                format!("there are no {count} positive lease ids from {lease} on"),
+            );
+        }
+    }
+    if when.resume && !matches!(step.op, Op::Watch { .. } | Op::WatchWith { .. }) {
+        return wrong(format!("{field}, resume"), "only a watch can be resumed");
+    }
+    if when.json && !step.has_json_form() {
+        return wrong(
+            format!("{field}, json"),
+            "only `put`, `get` without `in_parts`, `status` and `member-list` can be sent as JSON",
+        );
+    }
+    if when.json && client.is_some_and(|client| client.certificate.is_some()) {
+        return wrong(
+            format!("{field}, json"),
+            "the JSON gateway refuses a certificate that names a user",
+        );
+    }
+    Ok(())
+}

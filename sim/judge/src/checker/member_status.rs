@@ -1,0 +1,80 @@
+//! Checks what a member reports about itself: its applied index, its health, and that it is a learner (P4). None of these may
+//! come from a state below the member's floor (`evidence/bounds.rs`).
+
+use super::evidence::{Call, Evidence, describe};
+use super::findings::Findings;
+use crate::noncommittal::LEARNER;
+use crate::record::{HealthProbe, Op, Outcome};
+
+pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
+    for call in evidence.run.calls.values() {
+        let Some((end, outcome)) = call.answer() else {
+            continue;
+        };
+        let problem = match (call.op, outcome) {
+            (Op::Status {}, Outcome::Ok(reply)) => wrong_applied_index(evidence, call, reply.count),
+            (Op::Health { probe }, Outcome::Ok(reply)) => {
+                wrong_health(evidence, call, *probe, !reply.names.is_empty())
+            }
+            (_, Outcome::Refused { message, .. }) if message.ends_with(LEARNER) => {
+                wrong_learner(evidence, call)
+            }
+            _ => None,
+        };
+        if let Some(problem) = problem {
+            let sentence = format!("{} {problem}", describe::call(call));
+            findings.violation(end.event, "P4", &sentence, vec![call.number]);
+        }
+    }
+}
+
+fn wrong_applied_index(evidence: &Evidence<'_>, call: &Call<'_>, reported: i64) -> Option<String> {
+    let view = call.served.map_or(0, |served| served.index);
+    let least = evidence.bounds.window(call.number).floor.max(view);
+    let most = evidence.reach.most_during(call);
+    let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
+    (!is_right).then(|| format!("reported the applied index {reported}, but n{} must report at least {least} and had applied {most}", call.member))
+}
+
+fn wrong_health(
+    evidence: &Evidence<'_>,
+    call: &Call<'_>,
+    probe: HealthProbe,
+    is_healthy: bool,
+) -> Option<String> {
+    if probe == HealthProbe::Livez {
+        // A supervisor would restart the member, and a restart does not help one that waits for a quorum.
+        return (!is_healthy).then(|| "reported a running member as not live".to_owned());
+    }
+    let floor = evidence.bounds.window(call.number).floor;
+    let applied = evidence.reach.most_during(call);
+    (is_healthy && applied < floor).then(|| {
+        format!(
+            "reported n{} as ready at index {applied}, but it may not serve below index {floor}",
+            call.member
+        )
+    })
+}
+
+fn wrong_learner(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<String> {
+    let window = evidence.bounds.window(call.number);
+    let mut is_learner = false;
+    for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
+        let index = entry.applied.index;
+        match entry.call.map(|number| evidence.run.call(number).op) {
+            Some(Op::MemberAdd { new, learner }) if *new == call.member && index <= window.high => {
+                is_learner |= learner
+            }
+            Some(Op::MemberPromote { new }) if *new == call.member && index <= window.floor => {
+                is_learner = false
+            }
+            _ => {}
+        }
+    }
+    (!is_learner).then(|| {
+        format!(
+            "was refused as by a learner, but n{} was a voter",
+            call.member
+        )
+    })
+}

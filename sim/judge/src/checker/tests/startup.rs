@@ -1,0 +1,150 @@
+//! A member's answers never go back, not even after a restart: neither its data, nor its status, health or list of members.
+
+use super::script::*;
+use super::{breaks, passes};
+use crate::model::Refusal;
+use crate::record::{HealthProbe, Op, Outcome, Reply, What};
+
+/// Member 3 acknowledges a put, and restarts with a store from before it. Returns root's token and that older index.
+fn restarted_behind_own_write() -> (Script, u64, u64) {
+    let (mut script, root) = Script::with_auth();
+    let old = script.index();
+    script.done("root", 3, Some(root), put("/app/x", "1"));
+    script.push(What::Started {
+        member: 3,
+        index: old,
+    });
+    (script, root, old)
+}
+
+fn answer(script: &mut Script, token: Option<u64>, op: Op, reply: Reply) -> u64 {
+    let call = script.invoke("root", 3, token, op);
+    script.end(call, Ok(reply));
+    call
+}
+
+#[test]
+fn read_after_a_restart_must_see_the_members_own_write() {
+    let (mut script, root, old) = restarted_behind_own_write();
+    let call = script.read_at("root", 3, Some(root), local_get("/app/x"), old);
+    breaks(
+        &script.history(),
+        "P4",
+        &[call],
+        &["had answered from index"],
+    );
+}
+
+#[test]
+fn member_below_its_floor_is_live_but_not_ready() {
+    let healthy = || Reply {
+        names: vec![HealthProbe::HEALTHY.into()],
+        ..Reply::default()
+    };
+    for (probe, reply, complaint) in [
+        (HealthProbe::Readyz, Reply::default(), None),
+        (HealthProbe::Livez, healthy(), None),
+        (HealthProbe::Grpc, healthy(), Some("as ready")),
+        (HealthProbe::Livez, Reply::default(), Some("not live")),
+    ] {
+        let (mut script, ..) = restarted_behind_own_write();
+        let call = answer(&mut script, None, Op::Health { probe }, reply);
+        match complaint {
+            Some(words) => breaks(&script.history(), "P4", &[call], &[words]),
+            None => passes(&script.history()),
+        }
+    }
+}
+
+/// Lets member 3 answer `op` from its newest state, with `change` applied to the right answer.
+fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (Script, u64) {
+    let (mut script, root) = Script::with_auth();
+    let index = script.index();
+    let call = script.invoke("root", 3, Some(root), op);
+    let mut reply = script.serve(call, index).unwrap();
+    change(&mut reply, index);
+    script.end(call, Ok(reply));
+    (script, call)
+}
+
+#[test]
+fn status_reports_an_index_that_the_member_has() {
+    let (script, _) = changed_answer(Op::Status {}, |reply, index| {
+        reply.count = index.cast_signed()
+    });
+    passes(&script.history());
+    for error in [-1, 1] {
+        let (script, call) = changed_answer(Op::Status {}, |reply, index| {
+            reply.count = index.cast_signed() + error
+        });
+        breaks(
+            &script.history(),
+            "P4",
+            &[call],
+            &["reported the applied index"],
+        );
+    }
+}
+
+#[test]
+fn member_list_names_every_member() {
+    let list = |names: &'static [&str]| {
+        changed_answer(Op::MemberList { serializable: true }, |reply, _| {
+            reply.names = names.iter().map(|name| (*name).into()).collect()
+        })
+    };
+    passes(&list(&["n1", "n2", "n3"]).0.history());
+    for names in [&[][..], &["n1", "n3"]] {
+        let (script, call) = list(names);
+        breaks(&script.history(), "P4", &[call], &["n1 n2 n3"]);
+    }
+}
+
+#[test]
+fn voter_does_not_refuse_as_a_learner() {
+    let (mut script, root) = Script::with_auth();
+    let call = script.invoke("root", 3, Some(root), put("/app/x", "1"));
+    let outcome = Outcome::Refused {
+        code: "FailedPrecondition".into(),
+        message: "etcdserver: rpc not supported for learner".into(),
+    };
+    script.push(What::Return { call, outcome });
+    breaks(&script.history(), "P4", &[call], &["was a voter"]);
+}
+
+#[test]
+fn lag_does_not_explain_an_invalid_token_in_a_local_read() {
+    let (mut script, _) = Script::with_auth();
+    script.lagging.insert(3);
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
+    script.end(call, Err(Refusal::InvalidToken));
+    breaks(&script.history(), "P7", &[call], &["was good all the time"]);
+}
+
+#[test]
+fn observer_gets_every_leader_in_order() {
+    for (skipped, complaint) in [(0, None), (1, Some("came next"))] {
+        let (mut script, root) = Script::with_auth();
+        let call = script.invoke(
+            "observer",
+            3,
+            Some(root),
+            Op::Observe {
+                name: "e".into(),
+                for_ms: 100,
+            },
+        );
+        let mut reply = script.serve(call, script.index()).unwrap();
+        for value in ["first", "second"] {
+            script.done("root", 1, Some(root), put("e/1", value));
+            reply.kvs.extend(script.model().keys().holder("e").cloned());
+        }
+        reply.kvs.drain(..skipped);
+        script.end(call, Ok(reply));
+        match complaint {
+            Some(words) => breaks(&script.history(), "P19", &[call], &[words]),
+            None => passes(&script.history()),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Holds calls while the member starts, until its own state is recent enough to answer from (`node/startup.rs`).
+
+use super::Api;
+use crate::node::NodeError;
+use tokio::time::{Instant, sleep};
+
+/// Reason that health checks give for a member that holds calls.
+pub(in crate::api) const STARTING: &str =
+    "the member is starting and has not caught up with the cluster yet";
+
+impl Api {
+    /// Whether the member may answer from its own state.
+    pub(in crate::api) fn has_caught_up(&self) -> bool {
+        self.node.has_caught_up()
+    }
+
+    /// Waits until the member has caught up.
+    ///
+    /// # Errors
+    /// Those of a ReadIndex that does not complete before `deadline`; [`NodeError::Stopped`] when the member shuts down.
+    pub(in crate::api) async fn hold_until_caught_up(
+        &self,
+        deadline: Instant,
+    ) -> Result<(), NodeError> {
+        if self.has_caught_up() {
+            return Ok(());
+        }
+        // Boxed, so that the wait does not enlarge the future of every call.
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                error = self.interrupted(false) => Err(error),
+                caught_up = self.node.wait_until_caught_up(deadline) => caught_up,
+            }
+        })
+        .await
+    }
+
+    /// Waits without a deadline until the member has caught up; `None` if it stops first.
+    pub(super) async fn caught_up(&self) -> Option<()> {
+        let config = self.node.config();
+        loop {
+            match self
+                .hold_until_caught_up(Instant::now() + config.request_timeout())
+                .await
+            {
+                Ok(()) => return Some(()),
+                Err(NodeError::Stopped) => return None,
+                Err(_) => sleep(config.heartbeat).await,
+            }
+        }
+    }
+}

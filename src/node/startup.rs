@@ -1,0 +1,55 @@
+//! Decides when a starting member may answer from its own state.
+//!
+//! A member must never answer from an older state than one that it has answered from before, and an empty state must not be
+//! mistaken for a cluster with authentication off. The store does not record how far the log had been applied before a crash,
+//! so the member waits until one of these holds:
+//!
+//! - It has applied the whole log that it started with. It cannot have applied more before, since only synced entries are applied.
+//! - It has completed a ReadIndex and applied up to it. A member that has never caught up has only this way.
+
+use super::View;
+use crate::config::Config;
+use crate::planted::{Bug, planted};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Progress of a member's start.
+pub(super) struct Startup {
+    /// Last log index at start; 0 for a member without data.
+    log_end: u64,
+    has_caught_up: AtomicBool,
+}
+
+impl Startup {
+    pub(super) fn new(log_end: u64) -> Startup {
+        let skips_wait = match log_end {
+            0 => planted(Bug::ServesWhileStartingB),
+            _ => planted(Bug::ServesWhileStartingA),
+        };
+        Startup {
+            log_end,
+            has_caught_up: AtomicBool::new(skips_wait),
+        }
+    }
+
+    /// Records that the published view is recent enough. Later views are too.
+    pub(super) fn finish(&self) {
+        self.has_caught_up.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.has_caught_up.load(Ordering::Acquire)
+    }
+
+    /// Whether `view` is recent enough without a ReadIndex.
+    pub(super) fn has_replayed(&self, view: &View, config: &Config) -> bool {
+        self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
+    }
+}
+
+/// Whether the state holds the member's name and client URLs. A member publishes them after its first ReadIndex
+/// ([`Node::introduce`](super::Node::introduce)), so they prove that it has caught up once.
+fn has_published(view: &View, config: &Config) -> bool {
+    view.state.member(config.member_id).is_some_and(|own| {
+        !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())
+    })
+}

@@ -1,0 +1,201 @@
+//! A member that restarts or joins answers nothing from a state that is older than what it, or its cluster, has shown before.
+
+use crate::client::{Client, block_on, refusal};
+use crate::cluster::persistent;
+use crate::etcdctl::Etcdctl;
+use crate::harness::{Cluster, eventually, free_port, gatehouse};
+use crate::http::ask::ask;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
+use std::net::TcpStream;
+use std::thread;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
+
+const FLAGS: [&str; 4] = [
+    "--bcrypt-cost=4",
+    "--election-timeout=500",
+    "--heartbeat-interval=50",
+    "--enable-v2",
+];
+
+const UNAVAILABLE: i32 = 14;
+
+fn local_read() -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: "k".into(),
+        serializable: true,
+        ..Default::default()
+    }
+}
+
+/// A cluster whose last log entry, applied at least by the first member, enables authentication.
+fn cluster_with_secret() -> Cluster {
+    let cluster = Cluster::start(3, &FLAGS);
+    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
+    etcdctl.run("put k secret").has("OK");
+    etcdctl.run("user add root:rootpw").has("created");
+    etcdctl.run("user grant-role root root").has("granted");
+    etcdctl.run("auth enable").has("Authentication Enabled");
+    cluster
+}
+
+fn wait_until_live(address: &str) {
+    eventually("a listener", || TcpStream::connect(address).ok());
+    assert_eq!(ask(address, "GET /livez", &[], "").status, 200);
+}
+
+async fn grpc_health(address: &str) -> ServingStatus {
+    let mut client = HealthClient::new(Channel::new(address, ChannelOptions::default()));
+    client
+        .check(HealthCheckRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .status()
+}
+
+/// Asserts that the member holds every call that needs no quorum, on every transport, and reports that it is not ready.
+fn assert_holds_calls(address: &str) {
+    wait_until_live(address);
+    let requests = [
+        ("GET /version", "", 200),
+        ("GET /metrics", "", 200),
+        ("GET /health?serializable=true", "", 503),
+        ("GET /readyz?exclude=linearizable_read", "", 503),
+        ("GET /v2/members", "", 503),
+        (
+            "POST /v3/kv/range",
+            r#"{"key":"aw==","serializable":true}"#,
+            503,
+        ),
+    ];
+    // Each held call takes the member's whole request timeout, so they wait side by side.
+    thread::scope(|scope| {
+        for (request, body, status) in requests {
+            scope.spawn(move || {
+                assert_eq!(ask(address, request, &[], body).status, status, "{request}")
+            });
+        }
+        block_on(async {
+            assert_eq!(grpc_health(address).await, ServingStatus::NotServing);
+            let client = Client::anonymous(address);
+            let watch = pb::WatchCreateRequest {
+                key: "k".into(),
+                ..Default::default()
+            };
+            let (range, snapshot, status, members, watch) = tokio::join!(
+                client.range(local_read()),
+                client.snapshot(),
+                client.status(pb::StatusRequest {}),
+                client.member_list(pb::MemberListRequest {
+                    linearizable: false
+                }),
+                client.watch(watch),
+            );
+            let errors = [
+                refusal(range),
+                refusal(snapshot),
+                refusal(status),
+                refusal(members),
+                refusal(watch),
+            ];
+            assert_eq!(
+                errors.map(|error| error.map(|(code, _)| code)),
+                [Some(UNAVAILABLE); 5]
+            );
+        });
+    });
+}
+
+async fn assert_denies_anonymous_read(address: &str) {
+    let denied = refusal(Client::anonymous(address).range(local_read()).await);
+    assert_eq!(
+        denied,
+        Some((3, "etcdserver: user name is empty".to_owned()))
+    );
+}
+
+#[test]
+fn member_that_restarts_alone_after_a_crash_holds_calls_until_it_has_a_quorum() {
+    let mut cluster = cluster_with_secret();
+    cluster.members.iter_mut().for_each(|member| member.kill());
+    let address = cluster.members[0].address();
+    cluster.members[0].start();
+    assert_holds_calls(&address);
+    cluster.members[1].start();
+    block_on(async {
+        persistent("a member that serves", async || {
+            match grpc_health(&address).await {
+                ServingStatus::Serving => Ok(()),
+                _ => Err("not serving"),
+            }
+        })
+        .await;
+        assert_denies_anonymous_read(&address).await;
+    });
+}
+
+#[test]
+fn member_that_was_stopped_cleanly_serves_its_last_state_without_a_quorum() {
+    let mut cluster = cluster_with_secret();
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    assert!(cluster.members[0].terminate().success());
+    cluster.members[0].start();
+    let address = cluster.members[0].address();
+    wait_until_live(&address);
+    block_on(assert_denies_anonymous_read(&address));
+}
+
+#[test]
+fn sole_member_reads_its_acknowledged_writes_at_once_after_a_crash() {
+    let mut cluster = Cluster::start(1, &FLAGS);
+    let address = cluster.members[0].address();
+    for round in 0..10 {
+        let value = round.to_string();
+        block_on(async { Client::anonymous(&address).set("k", &value).await }).unwrap();
+        cluster.members[0].kill();
+        cluster.members[0].start();
+        // The listener is open before the member has loaded its store, so the read is the first thing that it serves.
+        eventually("a listener", || TcpStream::connect(&address).ok());
+        let read = block_on(async { Client::anonymous(&address).range(local_read()).await });
+        assert_eq!(
+            read.unwrap().kvs.first().map(|kv| &kv.value[..]),
+            Some(value.as_bytes())
+        );
+    }
+}
+
+#[test]
+fn joining_member_holds_calls_until_it_has_caught_up() {
+    let mut cluster = Cluster::prepare(2, &FLAGS);
+    let founder = format!("m0={}", cluster.members[0].peer_url());
+    cluster.members[0].belongs_to("new", &founder);
+    cluster.members[0].start();
+    cluster.members[0].serves(1);
+    let (address, peer_url) = (cluster.members[1].address(), cluster.members[1].peer_url());
+    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
+    etcdctl
+        .run(&format!("member add m1 --learner --peer-urls={peer_url}"))
+        .has("added to cluster");
+    // It listens for peers on another port than it advertises, so the leader never reaches it.
+    let mut command = gatehouse();
+    command
+        .args(FLAGS)
+        .args(["--name=m1", "--initial-cluster-state=existing"]);
+    command
+        .arg("--data-dir")
+        .arg(cluster.directory().join("joiner"));
+    command.arg(format!("--initial-cluster={founder},m1={peer_url}"));
+    command.arg(format!("--initial-advertise-peer-urls={peer_url}"));
+    command.arg(format!(
+        "--listen-peer-urls=http://127.0.0.1:{}",
+        free_port()
+    ));
+    command.arg(format!("--listen-client-urls=http://{address}"));
+    command.arg(format!("--advertise-client-urls=http://{address}"));
+    cluster.members[1].start_as(command);
+    assert_holds_calls(&address);
+}
