@@ -200,11 +200,26 @@ pub enum Bug {
     WatchSurvivesSnapshot,
     /// A waiter's key stays if its token expires between the proposal of the deletion and its apply. Noticed by P19.
     LockCleanupGivesUp,
+    /// Peer connections time out after a second, whatever the election timeout is and although data still arrives. Noticed by P22.
+    FixedPeerTimeouts,
+    /// Heartbeats wait behind large appends, on the same connection. Noticed by P22.
+    HeartbeatsBehindAppends,
+    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Noticed by P23.
+    CompactionInOneStep,
+    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd #14685).
+    /// Noticed by LIN, P9 or P11.
+    DefragmentStoresIndexOnly,
+    /// After a crash during a compaction, a member takes its revision from the newest version that the compaction keeps alive
+    /// (etcd #17780). Noticed by P9, P10 or P11.
+    RevisionFromLiveVersions,
+    /// A snapshot that arrives before the previous one is installed is staged on top of that one (after etcd #18055). Noticed by
+    /// P9.
+    SnapshotStagingKept,
 }
 
 impl Bug {
     /// Every switch, in the order of the kill table.
-    pub const ALL: [Bug; 88] = [
+    pub const ALL: [Bug; 94] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -293,10 +308,16 @@ impl Bug {
         Bug::CompactedReadInTxn,
         Bug::WatchSurvivesSnapshot,
         Bug::LockCleanupGivesUp,
+        Bug::FixedPeerTimeouts,
+        Bug::HeartbeatsBehindAppends,
+        Bug::CompactionInOneStep,
+        Bug::DefragmentStoresIndexOnly,
+        Bug::RevisionFromLiveVersions,
+        Bug::SnapshotStagingKept,
     ];
 
     /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
-    #[expect(clippy::too_many_lines, reason = "one line for each bug")]
+    #[expect(clippy::too_many_lines, reason = "a table with one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
             Bug::AuthnChangepwToctouA => "authn-changepw-toctou/a",
@@ -387,6 +408,12 @@ impl Bug {
             Bug::CompactedReadInTxn => "compacted-read-in-txn",
             Bug::WatchSurvivesSnapshot => "watch-survives-snapshot",
             Bug::LockCleanupGivesUp => "lock-cleanup-gives-up",
+            Bug::FixedPeerTimeouts => "slow-peers/a",
+            Bug::HeartbeatsBehindAppends => "slow-peers/b",
+            Bug::CompactionInOneStep => "compaction-in-one-step",
+            Bug::DefragmentStoresIndexOnly => "defragment-stores-index-only",
+            Bug::RevisionFromLiveVersions => "revision-from-live-versions",
+            Bug::SnapshotStagingKept => "snapshot-staging-kept",
         }
     }
 
@@ -469,6 +496,12 @@ impl Bug {
             | Bug::WatchEventStarved => &["P11"],
             Bug::KeepAlivesOneAtATime => &["P21"],
             Bug::CompactedReadInTxn => &["P1"],
+            Bug::FixedPeerTimeouts => &["P22"],
+            Bug::HeartbeatsBehindAppends => &["P22"],
+            Bug::CompactionInOneStep => &["P23"],
+            Bug::DefragmentStoresIndexOnly => &["LIN", "P9", "P11"],
+            Bug::RevisionFromLiveVersions => &["P9", "P10", "P11"],
+            Bug::SnapshotStagingKept => &["P9"],
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) async fn for_others(
         blank_answers(config.cluster_id),
         api::waiting(known_reason, age.version),
     );
-    let for_peers = |secure| peer_options(tls.peers.clone().filter(|_| secure));
+    let for_peers = |secure| peer_options(config, tls.peers.clone().filter(|_| secure));
     let for_clients = |secure| ServeOptions {
         tls: tls.clients.clone().filter(|_| secure),
         http1: Some(to_clients.clone()),

@@ -62,6 +62,12 @@ impl Profile {
             | Bug::ServesWhileStartingB
             | Bug::WatchGoesBack
             | Bug::WatchSurvivesSnapshot
+            | Bug::FixedPeerTimeouts
+            | Bug::HeartbeatsBehindAppends
+            | Bug::CompactionInOneStep
+            | Bug::DefragmentStoresIndexOnly
+            | Bug::RevisionFromLiveVersions
+            | Bug::SnapshotStagingKept
             | Bug::TokenKeeperLockCycle => Profile::Disk,
             // Those are about what signed tokens say.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {

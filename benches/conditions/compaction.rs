@@ -1,0 +1,74 @@
+//! Measures the longest put while a single member compacts a million versions.
+
+use crate::client::Client;
+use crate::relay::Link;
+use crate::relayed_cluster::{RelayedCluster, Setup};
+use futures_util::future::join_all;
+use gatehouse::pb::etcdserverpb as pb;
+use pb::kv_client::KvClient;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const VERSIONS: usize = 1_000_000;
+const KEYS: usize = 10_000;
+const VALUE_BYTES: usize = 64;
+const PUTS_PER_TXN: usize = 100;
+const WRITERS: usize = 8;
+
+/// A revision at which the first transaction's versions, and few others, are obsolete.
+const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
+
+pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
+    let setup = Setup {
+        members: 1,
+        ..Setup::over(Link::with_round_trip_ms(0))
+    };
+    let cluster = RelayedCluster::start(program, setup);
+    let client = cluster.client(cluster.formed().await?);
+    join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
+    // The first sync of the store after the bulk load writes what that load has left in memory, however small the compaction is.
+    let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
+    let revision = client.set("other", "v").await.unwrap().header?.revision;
+    let (longest, duration) = compact(&cluster, revision).await;
+    Some(format!(
+        "longest put {:.1} ms in {:.1} s; {:.1} ms in a small compaction right after the load",
+        longest.as_secs_f64() * 1e3,
+        duration.as_secs_f64(),
+        first.as_secs_f64() * 1e3,
+    ))
+}
+
+/// Returns the longest put during a physical compaction, and the duration of that compaction.
+async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration) {
+    let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
+    let (start, physical) = (Instant::now(), true);
+    let request = pb::CompactionRequest { revision, physical };
+    let compaction = tokio::spawn(async move { compactor.compact(request).await.unwrap() });
+    let mut longest = Duration::ZERO;
+    while !compaction.is_finished() {
+        let sent = Instant::now();
+        client.set("other", "v").await.unwrap();
+        longest = longest.max(sent.elapsed());
+    }
+    compaction.await.unwrap();
+    (longest, start.elapsed())
+}
+
+/// Writes one writer's share of the versions.
+async fn fill(client: &Client, writer: usize) {
+    let put = |number: usize| pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+            key: format!("key-{}", number % KEYS).into(),
+            value: vec![b'v'; VALUE_BYTES].into(),
+            ..Default::default()
+        })),
+    };
+    let firsts = (0..VERSIONS).step_by(PUTS_PER_TXN);
+    for first in firsts.skip(writer).step_by(WRITERS) {
+        let txn = pb::TxnRequest {
+            success: (first..first + PUTS_PER_TXN).map(put).collect(),
+            ..Default::default()
+        };
+        client.txn(txn).await.unwrap();
+    }
+}
