@@ -418,6 +418,10 @@ impl Bug {
     }
 
     /// The properties (as in `scenarios/README.md`) of which one must notice it.
+    #[expect(
+        clippy::too_many_lines,
+        reason = "one table with an entry for each bug"
+    )]
     pub fn properties(self) -> &'static [&'static str] {
         match self {
             Bug::AuthnChangepwToctouA
