@@ -58,6 +58,10 @@ impl Profile {
             | Bug::JournalReplayMissesLast
             | Bug::JournalTornTailKept
             | Bug::RefusedChangeReachesRaft
+            | Bug::ServesWhileStartingA
+            | Bug::ServesWhileStartingB
+            | Bug::WatchGoesBack
+            | Bug::WatchSurvivesSnapshot
             | Bug::FixedPeerTimeouts
             | Bug::HeartbeatsBehindAppends
             | Bug::CompactionInOneStep
