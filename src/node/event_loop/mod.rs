@@ -139,6 +139,11 @@ impl EventLoop {
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
+        if self.is_sweeping() {
+            // If a step takes longer than a heartbeat interval, a tick is always due, and the queue would never have its turn.
+            let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
+            events.extend(waiting.take(EVENTS_PER_WAKE_MAX.saturating_sub(events.len())));
+        }
     }
 
     fn take(&mut self, event: Event) -> Result<(), MemberError> {
