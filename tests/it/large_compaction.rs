@@ -10,7 +10,7 @@ const ROUNDS: i64 = 500;
 /// More than the keys take with one version each, and a small part of what they take with all.
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
-/// Overwrites all keys again and again, and returns the last revision.
+/// Overwrites all keys again and again, at most until the quota is reached, and returns the last revision.
 async fn overwrite(client: &Client) -> i64 {
     let put = |key| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
@@ -24,13 +24,11 @@ async fn overwrite(client: &Client) -> i64 {
     };
     let mut revision = 0;
     for _ in 0..ROUNDS {
-        revision = client
-            .txn(txn.clone())
-            .await
-            .unwrap()
-            .header
-            .unwrap()
-            .revision;
+        match client.txn(txn.clone()).await {
+            Ok(response) => revision = response.header.unwrap().revision,
+            Err(status) if status.code() == tonic::Code::ResourceExhausted => break,
+            Err(status) => panic!("{status}"),
+        }
     }
     revision
 }
@@ -61,6 +59,20 @@ fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
         };
         assert!(bytes_in_use(&client).await < COMPACTED_BYTES_MAX);
         assert!(puts >= 5, "{puts} puts during the compaction");
+    });
+}
+
+#[test]
+fn a_compaction_at_the_quota_ends_when_the_space_is_free() {
+    let quota = 10 * COMPACTED_BYTES_MAX;
+    let cluster = Cluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
+    let client = Client::anonymous(&cluster.members[0].address());
+    block_on(async {
+        let (revision, physical) = (overwrite(&client).await, false);
+        assert!(bytes_in_use(&client).await >= quota);
+        let compaction = pb::CompactionRequest { revision, physical };
+        client.compact(compaction).await.unwrap();
+        assert!(bytes_in_use(&client).await < COMPACTED_BYTES_MAX);
     });
 }
 

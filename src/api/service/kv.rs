@@ -89,15 +89,17 @@ impl Api {
         Ok(answer::txn_response(header, done))
     }
 
-    /// With `physical`, the response waits until this member has removed the old versions from its store.
+    /// With `physical`, the response waits until this member has removed the old versions from its store. It also waits if the
+    /// store is at its quota, because the caller's next steps are to disarm the alarm and to write.
     pub(in crate::api) async fn compact(
         &self,
         call: &Call,
         message: pb::CompactionRequest,
     ) -> Result<pb::CompactionResponse, ApiError> {
         let pb::CompactionRequest { revision, physical } = message;
+        let is_full = self.node.status().db_size_in_use >= self.node.config().quota_bytes;
         let (header, _) = self.write(call, Op::Compact(revision)).await?;
-        if physical {
+        if physical || is_full {
             self.node.await_compaction(revision).await?;
         }
         let header = Some(header);
