@@ -81,8 +81,9 @@ impl Sweeper {
             self.completed = sweep.revision();
             self.sweep = None;
         }
-        let sync = self.unsynced >= if is_done { 1 } else { ROWS_PER_SYNC };
-        if sync {
+        // The last rows wait for the store's next regular sync, so that a small compaction costs no sync of its own.
+        let sync = self.unsynced >= ROWS_PER_SYNC;
+        if sync || is_done {
             self.unsynced = 0;
         }
         SweepStep {
