@@ -26,8 +26,9 @@ const (
 )
 
 const (
-	// linearizationTimeout limits the search for a linearization. Correct runs need well under a second.
-	linearizationTimeout = time.Minute
+	// linearizationTimeout limits the search for a linearization. Most runs need under a second, but many writes with
+	// unknown outcomes can take minutes. etcd's own suite has the same limit.
+	linearizationTimeout = 5 * time.Minute
 	// logBytesMax limits how much of the validators' log an error message quotes.
 	logBytesMax = 4096
 )
