@@ -158,18 +158,22 @@ fn broad_plan(profile: Profile, seed: u64) -> Plan {
     options::add(&mut setup, &mut clients, &mut rng(Part::Options));
     locks::add(&mut clients, &mut rng(Part::Locks));
     corners::add(&setup, &mut clients, &mut rng(Part::Corners));
+    let mut expect = clients::expect(&cast);
     if profile == Profile::Jwt {
         let mut rng = rng(Part::Signed);
         let signed = signed::tokens(&cluster, &mut rng);
         signed::clients(&mut clients, &signed, &cluster, &mut rng);
         signed::faults(&mut faults, &mut rng);
+        if signed::loses_only_signer(&signed, &cluster, &faults) {
+            expect = Expect::default();
+        }
         cluster.signed_tokens = Some(signed);
     }
     Plan {
         setup,
         tokens,
         liveness: Some(liveness()),
-        expect: clients::expect(&cast),
+        expect,
         clients,
         faults,
         windows,

@@ -30,6 +30,23 @@ pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
     }
 }
 
+/// Whether `faults` end the only member that can issue tokens, after which nobody can log in. `docs/server.md`: "A member that has
+/// only the public key verifies tokens and does not issue them."
+pub(super) fn loses_only_signer(
+    signed: &SignedTokens,
+    cluster: &Cluster,
+    faults: &[Fault],
+) -> bool {
+    let ends_first = |fault: &Fault| match &fault.kind {
+        FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {
+            *member == Members::One(1) && fault.when.for_ms.is_none()
+        }
+        _ => false,
+    };
+    (2..=cluster.members).all(|member| signed.verify_only.contains(&member))
+        && faults.iter().any(ends_first)
+}
+
 /// Sends logins to members that sign, as a rule, and lets somebody sign tokens for some clients that give up easily.
 pub(super) fn clients(
     clients: &mut [Client],

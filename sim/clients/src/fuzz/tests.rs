@@ -20,6 +20,18 @@ fn every_plan_makes_sense_and_survives_being_written_and_read() {
 }
 
 #[test]
+fn only_plans_that_lose_their_only_signer_expect_no_allowed_call() {
+    let is_exempt = |seed: &u64| broad_plan(Profile::Jwt, *seed).expect.allowed == 0;
+    let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
+    assert!((1..100).contains(&exempt.len()), "{exempt:?}");
+    for seed in exempt {
+        let cluster = broad_plan(Profile::Jwt, seed).cluster;
+        let verifiers = cluster.signed_tokens.unwrap().verify_only.len() as u64;
+        assert_eq!(verifiers + 1, cluster.members, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_seed_is_one_plan_and_no_two_are_the_same() {
     for profile in Profile::ALL {
         let texts: BTreeSet<String> = SEEDS
