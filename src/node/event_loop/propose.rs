@@ -109,7 +109,7 @@ impl EventLoop {
         }
     }
 
-    /// Tells whoever proposed what became of it in `term`.
+    /// Reports to the proposer whether its entry was appended in `term`.
     fn tell(&mut self, origin: Origin, appended: Appended, term: u64) {
         match (origin, appended) {
             (Origin::Own(_), Appended::Yes) => {}
@@ -132,7 +132,7 @@ struct Batch {
     bytes: usize,
 }
 
-/// Who is told whether an entry was appended.
+/// Source of a proposal, which receives its result.
 enum Origin {
     /// A call of this member.
     Own(u64),

@@ -35,14 +35,14 @@ const FRAMES_WAITING_MAX: usize = 4;
 /// Shortest pause before a broken stream is opened again, and the most that chance adds to it.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
-/// What stands for the version of a member that is not connected.
+/// Placeholder version of a member that is not connected.
 pub(super) const NO_VERSION: u32 = u32::MAX;
 
 /// The task of one connection.
 pub(super) struct PeerStream {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
-    /// Where the other one reaches this member, should it not know.
+    /// This member's peer URL, for a peer that does not know it yet.
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,

@@ -84,7 +84,7 @@ pub(super) struct State {
     /// Operations left until the power fails.
     fuse: Option<u64>,
     latency: Range<Duration>,
-    /// What `latency` is without a fault.
+    /// Value of `latency` without a fault.
     base_latency: Range<Duration>,
     latency_chance: Seeded,
     crash_chance: Seeded,

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// How a cluster is started.
+/// Start-up options of a cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Setup {
     pub(crate) members: usize,

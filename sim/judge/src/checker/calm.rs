@@ -112,7 +112,7 @@ impl Calm {
 #[derive(Debug, Default)]
 struct State {
     leaders: BTreeSet<u64>,
-    /// How often each fault is in force: the verb's number in [`PAIRS`], followed by [`DISK_PAIRS`], and whom it hits.
+    /// Number of active faults, by kind (an index into [`PAIRS`] followed by [`DISK_PAIRS`]) and target.
     faults: BTreeMap<(usize, String), u64>,
     /// A fault that this list does not know may last until the healing.
     unknown: bool,

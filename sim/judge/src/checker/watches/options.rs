@@ -1,5 +1,5 @@
-//! What the options of a watch promise: its filters, previous pairs, and progress that is neither ahead of the changes nor behind
-//! what the client already knows.
+//! Checks the options of a watch: filters, previous values, and progress notifications, which must be neither ahead of the events
+//! nor below a revision that the client has seen.
 
 use crate::checker::evidence::Call;
 use crate::model::Keyspace;
