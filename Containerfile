@@ -1,4 +1,5 @@
-# The server alone: `podman build -t gatehouse .`, then `podman run -p 2379:2379 -v gatehouse:/data gatehouse`.
+# An image with only the server. Build it with `podman build -t gatehouse .` and run it with `podman run -p 2379:2379 -v
+# gatehouse:/data gatehouse`.
 FROM docker.io/library/rust:1.95-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
@@ -11,7 +12,7 @@ COPY --from=build /installed/bin/gatehouse /usr/local/bin/
 USER gatehouse
 VOLUME /data
 EXPOSE 2379 2380
-# Variables, and not flags, so that whoever gives flags of their own need not repeat them.
+# The defaults are environment variables rather than flags, so users who pass their own flags need not repeat them.
 ENV ETCD_DATA_DIR=/data/default.etcd \
     ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
     ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379

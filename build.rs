@@ -1,8 +1,9 @@
-//! Decides which of the two worlds the server is built for: the real one, or, with `cfg(simulated)`, the simulator's.
+//! Selects the real build or, with `cfg(simulated)`, the simulation build.
 //!
-//! `--cfg madsim` asks for the simulator's, and without it the server is real. In a checkout `.cargo/config.toml` sets that
-//! flag for every build, also for `cargo install --path`, which knows no other flags. So the optimised server alone is a real one
-//! there. The feature `real` asks for it as well, with the same flags, so that both kinds share what they depend on.
+//! `--cfg madsim` selects the simulation build; without it the build is real. In a checkout, `.cargo/config.toml` sets
+//! that flag for every build, including `cargo install --path`, which cannot use other flags. A release build of the
+//! server alone is therefore treated as real in a checkout. The `real` feature also selects the real build. It keeps
+//! the same flags, so that both builds share their compiled dependencies.
 
 use std::env;
 

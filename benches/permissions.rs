@@ -1,5 +1,5 @@
-//! What a permission check costs a user with few ranges and one with many:
-//! `cargo bench-real --features criterion --bench permissions`. Fails if the second costs more than three times the first.
+//! Compares the cost of a permission check for a user with few granted ranges and a user with many: `cargo bench-real
+//! --features criterion --bench permissions`. Fails if many ranges cost more than three times as much as few.
 
 use criterion::{BenchmarkId, Criterion};
 use gatehouse::state::{
@@ -11,21 +11,22 @@ use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// How many ranges a user is granted.
+/// Number of ranges granted to the user in the small case.
 const FEW: usize = 10;
 const MANY: usize = 10_000;
 
-/// How much more a check may cost with [`MANY`] than with [`FEW`].
+/// Maximum cost of a check with [`MANY`] ranges, as a multiple of the cost with [`FEW`].
 const RATIO_MAX: f64 = 3.0;
 
-/// Checks in one measurement: many, each of another range, so that not one path alone is warm, and still so few that some
-/// measurements are over before the machine turns to something else.
+/// Number of checks per measurement. Large enough to spread over many ranges, so that more than one lookup path is in
+/// the cache, and small enough that some measurements finish without being preempted.
 const CHECKS: usize = 2_000;
 
-/// Measurements, of which the least counts: whatever else the machine does meanwhile only adds to the others.
+/// Number of measurements. The minimum is reported, because other load on the machine can only make a measurement
+/// slower.
 const ROUNDS: usize = 1_000;
 
-/// A member at which `alice` holds so many ranges that do not touch, and what she asks for.
+/// A state in which `alice` is granted a number of disjoint ranges, and the range requests to check against that state.
 struct Setting {
     state: State,
     caller: Caller,
@@ -55,7 +56,7 @@ impl Setting {
             roles: BTreeMap::from([("tenants".into(), (0..ranges).map(grant).collect())]),
             ..Image::default()
         };
-        // Steps that share no factor with the number of ranges reach all of them in no order.
+        // The stride is coprime with the number of ranges, so the requests visit the ranges in a scattered order.
         let question = |at: usize| Range {
             range: range(at * 7919 % ranges),
             ..Range::default()
@@ -70,7 +71,7 @@ impl Setting {
         }
     }
 
-    /// Asks everything once.
+    /// Checks the permission for each request once.
     fn ask(&self) {
         for question in &self.questions {
             let answer = self.state.permit_range(&self.caller, black_box(question));
@@ -78,7 +79,7 @@ impl Setting {
         }
     }
 
-    /// What one check takes, nanoseconds.
+    /// Returns the mean duration of one check, in nanoseconds.
     #[expect(clippy::cast_precision_loss, reason = "a small number")]
     fn measure(&self) -> f64 {
         let start = Instant::now();
@@ -100,7 +101,7 @@ fn main() -> ExitCode {
         group.bench_function(id, |bencher| bencher.iter(|| setting.ask()));
     }
     group.finish();
-    // In turn, so that whatever else the machine does strikes both.
+    // Alternate between the two cases, so that other load on the machine affects both equally.
     let (mut few, mut many) = (f64::INFINITY, f64::INFINITY);
     for _ in 0..ROUNDS {
         few = few.min(settings[0].measure());

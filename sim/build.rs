@@ -1,9 +1,9 @@
-//! Tells the simulator from which commit it is built, as far as git knows.
+//! Build script that passes the current git commit, if there is one, to the simulator as `GATEHOUSE_COMMIT`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What the program is made of, below the root. Only a change of these makes it another one than its commit's.
+/// Source paths of the simulator, relative to the workspace root. Only changes to these mark the commit as `-dirty`.
 const SOURCES: [&str; 12] = [
     ".cargo/config.toml",
     "Cargo.lock",
@@ -26,19 +26,20 @@ fn main() {
 
 fn tell_commit() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    // In a copy without a repository of its own, git would answer for whatever lies around it.
+    // In a source copy without its own repository, git would report the commit of an enclosing one.
     if git(&root, &["rev-parse", "--show-prefix"]).is_none_or(|prefix| !prefix.is_empty()) {
         return;
     }
     let Some(commit) = git(&root, &["rev-parse", "--short", "HEAD"]) else {
-        return; // There is none yet.
+        return; // The repository has no commits yet.
     };
-    // Git notes in its log whatever moves HEAD. In a worktree both lie elsewhere than in `.git`, which is a file there.
+    // Git's reflog records every move of HEAD. Git resolves the paths, because in a worktree `.git` is a file and both
+    // are stored elsewhere.
     let moved = ["HEAD", "logs/HEAD"].map(|name| git(&root, &["rev-parse", "--git-path", name]));
     let moved = moved.into_iter().flatten().map(PathBuf::from);
     for path in moved.chain(SOURCES.map(PathBuf::from)) {
         let path = root.join(path);
-        // Cargo would take one that is not there for one that changes all the time.
+        // Cargo treats a missing path as always changed.
         if path.exists() {
             println!("cargo::rerun-if-changed={}", path.display());
         }
@@ -55,7 +56,7 @@ fn tell_commit() {
     println!("cargo::rustc-env=GATEHOUSE_COMMIT={commit}{dirty}");
 }
 
-/// What git says, without the line's end; `None` if there is no git, or nothing that it could say.
+/// Runs git and returns its trimmed stdout, or `None` if git is missing or fails.
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {
     let output = Command::new("git")
         .current_dir(root)

@@ -1,4 +1,4 @@
-//! What a member needs to know to run: validated, with units in the names and nothing of the command line in it.
+//! Validated configuration of a member. Names carry their units, and nothing here depends on the command line.
 
 pub use crate::state::v2::V2Auth;
 use crate::state::{TokenLimits, Version};
@@ -6,55 +6,57 @@ use sha2::{Digest, Sha256};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How long simple tokens live after their last use: the default of etcd's `--auth-token-ttl`.
+/// Default lifetime of a simple token after its last use, the same as etcd's `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 
-/// Shortest lifetime of simple tokens, heartbeats: uses are reported from tick to tick, four times in a lifetime.
+/// Minimum lifetime of a simple token, in heartbeat intervals. Token uses are reported only on ticks, and up to four
+/// reports must fit into one lifetime.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
-/// Largest request that any member may be told to take, bytes: raft sends an entry as one message, and peers must get heartbeats
-/// through beside it.
+/// Upper bound for the configurable request size limit, in bytes. Raft sends an entry as one message, and heartbeats
+/// must still get through to peers during the transfer.
 pub const REQUEST_BYTES_MAX: usize = 64 << 20;
 
-/// How many simple tokens may live: about 600 bytes each in memory, on every member.
+/// Default limits on the number of live simple tokens. Each token takes about 600 bytes of memory on every member.
 pub const TOKEN_LIMITS: TokenLimits = TokenLimits {
     per_user: 10_000,
     total: 200_000,
 };
 
-/// Applied entries after which the log is truncated: the default of etcd's `--snapshot-count` since 3.6.
+/// Default number of applied entries after which the log is truncated, the same as etcd's `--snapshot-count` since 3.6.
 pub const SNAPSHOT_COUNT: u64 = 10_000;
 
-/// Size at which a part of a snapshot ends, bytes: members hear from their leader in between.
+/// Default size of one snapshot part, in bytes. Other messages from the leader get through between parts.
 pub const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 
-/// How watches are served.
+/// Settings for serving watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchRules {
-    /// Whether auth changes end open watches that would not be allowed any more. Etcd decides when they are opened, and
-    /// never again.
+    /// Whether an auth change cancels open watches that have lost their permission. etcd checks the permission only
+    /// when a watch is created.
     pub rechecks: bool,
-    /// How often a quiet watch hears how far it is, if it wants to.
+    /// Interval between progress notifications to an idle watch that has requested them.
     pub progress: Duration,
 }
 
-/// The default: etcd's interval, and our rule.
+/// Default watch settings: etcd's progress interval, with permissions rechecked on auth changes.
 pub const WATCH_RULES: WatchRules = WatchRules {
     rechecks: true,
     progress: Duration::from_secs(600),
 };
 
-/// How connections of clients are served.
+/// Settings for client connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientRules {
-    /// Calls that one connection may have open; more wait at the client.
+    /// Maximum number of concurrent calls on one connection. Further calls wait at the client.
     pub calls_max: u32,
-    /// Silence after which a client is sent a ping, and how long its answer may take. `None` sends none.
+    /// Keepalive settings: the idle time before a client is pinged, and the timeout for its reply. `None` disables
+    /// pings.
     pub pings: Option<(Duration, Duration)>,
 }
 
-/// The default. A client that vanished without a word gives its calls back within half a minute (etcd pings as rarely, but waits for
-/// two hours before the first).
+/// Default settings for client connections. The calls of a client that disappears without closing its connection are
+/// released within 30 seconds. etcd has the same ping timeout, but waits two hours before it sends a ping.
 pub const CLIENT_RULES: ClientRules = ClientRules {
     calls_max: 1_000,
     pings: Some((Duration::from_secs(10), Duration::from_secs(20))),
@@ -66,48 +68,52 @@ impl Default for ClientRules {
     }
 }
 
-/// When a member's state is compared with that of others.
+/// Schedule of corruption checks, which compare a member's state with that of its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Comparisons {
-    /// Before clients are served.
+    /// Whether the member runs a check at startup, before it serves clients.
     pub at_start: bool,
-    /// How often whoever leads does it; zero: never.
+    /// Interval between the leader's periodic checks. Zero disables them.
     pub every: Duration,
 }
 
-/// The default. Etcd has to read everything for it, and so does it only if told to; here it is one small call to each member.
+/// Default schedule of corruption checks: once a minute. etcd disables the check by default because it has to read all
+/// data; here a check costs one small RPC per member.
 pub const COMPARISONS: Comparisons = Comparisons {
     at_start: false,
     every: Duration::from_secs(60),
 };
 
-/// How much of the past of keys outlasts compactions that nobody asks for (`--auto-compaction-retention`).
+/// Amount of key history that automatic compaction keeps (`--auto-compaction-retention`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Retention {
-    /// All of it: there are none.
+    /// Keeps all history: automatic compaction is disabled.
     #[default]
     Everything,
-    /// What was the state within this time, which is not 0.
+    /// Keeps every revision that was current within this duration, which must not be zero.
     Time(Duration),
-    /// So many revisions, at least one.
+    /// Keeps this many revisions, at least one.
     Revisions(i64),
 }
 
-/// One member of the static cluster.
+/// One member of the initial cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Raft id: derived from the peer URLs and the cluster token, never 0.
     pub id: u64,
-    /// Its `--name`.
+    /// The member's `--name`.
     pub name: String,
-    /// `host:port` of its peer listener. One with several has them all here, comma-separated, and is reached at any.
+    /// `host:port` of the member's peer listener. Several addresses are separated by commas, and peers may connect to
+    /// any of them.
     pub peer_address: String,
 }
 
 impl Member {
-    /// The member that listens for its peers at `peer_address`. Whoever knows its first address and the cluster's token derives
-    /// the same id, so members agree on ids without asking each other; another token gives other ids, so a member of a
-    /// former cluster is not taken for one of this.
+    /// Creates the member that listens for peers at `peer_address`.
+    ///
+    /// The id is derived from the first address and the cluster token, so all members compute the same ids without
+    /// communicating. A different token gives different ids, so a member of an earlier cluster is not mistaken for a
+    /// member of this one.
     pub fn new(name: &str, peer_address: &str, cluster_token: &str) -> Member {
         let mut member = Member {
             id: 0,
@@ -118,7 +124,7 @@ impl Member {
         member
     }
 
-    /// Where the other members reach it.
+    /// Returns the addresses at which peers reach this member.
     pub fn peer_addresses(&self) -> impl Iterator<Item = &str> {
         self.peer_address.split(',')
     }
@@ -128,7 +134,7 @@ impl Member {
     }
 }
 
-/// The id of the cluster of `members`, in whatever order they are given.
+/// Computes the cluster id from `members` and the cluster token. The order of `members` does not matter.
 pub fn cluster_id(members: &[Member], cluster_token: &str) -> u64 {
     let mut addresses: Vec<&str> = members.iter().map(Member::first_address).collect();
     addresses.sort_unstable();
@@ -137,11 +143,11 @@ pub fn cluster_id(members: &[Member], cluster_token: &str) -> u64 {
     id_of(&parts)
 }
 
-/// A hash of `parts`, never 0, which raft reads as "nobody".
+/// Hashes `parts` into an id. The id is never 0, which raft reserves for "no member".
 fn id_of(parts: &[&str]) -> u64 {
     let mut hash = Sha256::new();
     for part in parts {
-        // With its length, or a part could lend letters to its neighbour.
+        // The length prefix keeps the boundaries between parts unambiguous.
         hash.update(
             u64::try_from(part.len())
                 .expect("a length fits 64 bits")
@@ -155,87 +161,91 @@ fn id_of(parts: &[&str]) -> u64 {
     u64::from_be_bytes(first).max(1)
 }
 
-/// How one member runs.
+/// Required configuration of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Whether this member joins a cluster that runs already (`--initial-cluster-state existing`). Its ids are then 0, and
-    /// become known from its store, or from the others at its first start.
+    /// Whether this member joins a running cluster (`--initial-cluster-state existing`). If so, `cluster_id` and
+    /// `member_id` are 0 here. The real ids come from the store or, on the first start, from the peers.
     pub joins: bool,
-    /// Hash of all members and the cluster token.
+    /// Cluster id: a hash of all initial members and the cluster token.
     pub cluster_id: u64,
     /// This member's `--name`.
     pub name: String,
-    /// Where clients are told to reach this member.
+    /// Client URLs that this member advertises.
     pub advertise_client: Vec<String>,
     /// This member's id; one of `members`.
     pub member_id: u64,
-    /// Every member that the cluster is created with, this one included, ordered by id.
+    /// All initial members of the cluster, including this one, ordered by id.
     pub members: Vec<Member>,
-    /// Where clients connect.
+    /// Addresses to listen on for clients.
     pub listen_client: Vec<SocketAddr>,
-    /// Where peers connect.
+    /// Addresses to listen on for peers.
     pub listen_peer: Vec<SocketAddr>,
-    /// One raft tick.
+    /// Heartbeat interval, which is also the length of one raft tick.
     pub heartbeat: Duration,
-    /// How long a follower waits for a leader; at least five heartbeats.
+    /// Election timeout: the time that a follower waits for a leader. At least five heartbeat intervals.
     pub election: Duration,
     /// bcrypt cost of new password hashes, 4 to 31.
     pub bcrypt_cost: u32,
-    /// Passwords compared or hashed at the same time.
+    /// Maximum number of passwords that are verified or hashed concurrently.
     pub password_workers: usize,
-    /// How long simple tokens live after their last use; at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeats. Members must
-    /// agree on it, or a leader with a shorter one ends tokens whose uses others report too rarely.
+    /// Lifetime of a simple token after its last use; at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat intervals. All
+    /// members must use the same value. Otherwise a leader with a shorter lifetime expires tokens whose uses other
+    /// members report too rarely.
     pub token_ttl: Duration,
-    /// How many simple tokens there may be, for logins at this member.
+    /// Limits on the number of simple tokens, applied to logins at this member.
     pub token_limits: TokenLimits,
-    /// Whether a client without a token is whom its certificate names (`--client-cert-auth`).
+    /// Whether a client without a token is identified by the CN of its certificate (`--client-cert-auth`).
     pub certificate_names: bool,
-    /// How watches are served.
+    /// Settings for serving watches.
     pub watch: WatchRules,
-    /// Most operations in one branch of a transaction.
+    /// Maximum number of operations in one branch of a transaction.
     pub max_txn_ops: usize,
-    /// Largest request that this member takes from its clients, bytes; what others have taken, it takes from them.
+    /// Maximum size of a request from this member's clients, in bytes. The limit does not apply to entries that other
+    /// members have accepted.
     pub max_request_bytes: usize,
-    /// Applied entries after which the log is truncated, at least 1. Members may differ.
+    /// Number of applied entries after which the log is truncated, at least 1. The value may differ between members.
     pub snapshot_count: u64,
-    /// Bytes of keys and values, with every version kept, from which on the cluster takes nothing more.
+    /// Storage quota, in bytes of keys and values including all retained versions. Once it is reached, the cluster
+    /// rejects writes that add data.
     pub quota_bytes: u64,
-    /// Size at which a part of a snapshot ends, bytes; a single row may be larger. Simulations make small ones.
+    /// Target size of one snapshot part, in bytes. A single row may exceed it. Simulations use small parts.
     pub snapshot_part_bytes: usize,
-    /// When states are compared.
+    /// Schedule of corruption checks.
     pub comparisons: Comparisons,
 }
 
-/// What a member may be told beyond its [`Config`], which says all that it must be told. More may come, so that others begin with the
-/// default and change that.
+/// Optional configuration of a member, in addition to the required [`Config`]. Fields may be added, so start from the
+/// default value and modify it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Extras {
-    /// How connections of clients are served.
+    /// Settings for client connections.
     pub clients: ClientRules,
-    /// What this member compacts as leader. Members may differ.
+    /// Retention of the automatic compactions that this member proposes as leader. The value may differ between
+    /// members.
     pub retention: Retention,
-    /// What is answered without gRPC, and where else.
+    /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpRules,
-    /// Where clients connect without TLS, although there are certificates for those of [`Config::listen_client`].
+    /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.
     pub listen_client_plain: Vec<SocketAddr>,
-    /// The same for other members and [`Config::listen_peer`].
+    /// Addresses at which peers connect without TLS, even if the listeners of [`Config::listen_peer`] use TLS.
     pub listen_peer_plain: Vec<SocketAddr>,
-    /// Whether the metrics say how long calls take.
+    /// Whether the metrics include latency histograms for gRPC calls.
     pub times_calls: bool,
-    /// Whether gRPC's health service says that the member does not serve while its store is built anew.
+    /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub yields_to_defragment: bool,
-    /// Which version the member stands for.
+    /// Version that the member advertises, and its assumption about the versions of its peers.
     pub age: Age,
 }
 
-/// Which version a member stands for.
+/// Version settings of a member, for rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Age {
-    /// What it says that it understands; the cluster's version does not rise above it.
+    /// Version that the member advertises to its peers. The cluster version does not rise above it.
     pub version: Version,
-    /// Whether members of other versions may be among those that found the cluster with it. A real member cannot know, and has to
-    /// ask first.
+    /// Whether the other initial members of the cluster may run a different version. A real member cannot know this
+    /// before it has connected to them, so the default is true in a real build.
     pub beside_others: bool,
 }
 
@@ -249,7 +259,7 @@ impl Default for Age {
 }
 
 impl Age {
-    /// The version of a cluster that begins with so many members.
+    /// Returns the version of a new cluster with the given number of members.
     pub(crate) fn of_cluster(self, members: usize) -> Version {
         match self.beside_others && members > 1 {
             true => Version::OLDEST,
@@ -258,21 +268,22 @@ impl Age {
     }
 }
 
-/// What a member answers to programs that speak HTTP and no gRPC. Others begin with the default and change that.
+/// Settings for the HTTP (non-gRPC) endpoints. Start from the default value and modify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HttpRules {
-    /// Where clients speak HTTP. If there is such a place, those of [`Config::listen_client`] speak gRPC alone.
+    /// Dedicated HTTP listeners for clients. If there are any, the listeners of [`Config::listen_client`] serve only
+    /// gRPC.
     pub listen_client: Vec<HttpAddress>,
-    /// Where nothing is answered but how the member is.
+    /// Listeners that serve only metrics and health checks.
     pub listen_metrics: Vec<HttpAddress>,
-    /// Whether etcd's calls are answered as JSON.
+    /// Whether the JSON gateway to the v3 API is enabled.
     pub gateway: bool,
-    /// Whose web pages may read what is answered to browsers: `https://example.org`, or `*` for everybody's, as does an empty list.
+    /// Origins allowed by CORS, such as `https://example.org`. `*` or an empty list allows every origin.
     pub origins: Vec<String>,
-    /// Names under which the member may be asked without TLS; `*` is any, and so is an empty list.
+    /// Host names accepted in requests without TLS. `*` or an empty list accepts every name.
     pub hosts: Vec<String>,
-    /// Whether etcd's v2 API is answered, and who decides there.
+    /// Enables etcd's v2 API and selects where its permissions are checked. `None` disables the API.
     pub v2: Option<V2Auth>,
 }
 
@@ -289,17 +300,17 @@ impl Default for HttpRules {
     }
 }
 
-/// A place to listen at.
+/// Address and TLS setting of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HttpAddress {
-    /// Where.
+    /// Socket address to listen on.
     pub address: SocketAddr,
-    /// Whether with the certificates for clients.
+    /// Whether the listener uses TLS, with the certificates configured for client connections.
     pub secure: bool,
 }
 
 impl Config {
-    /// How long a proposal, or a wait for an index, may take: etcd's 5 s plus two elections.
+    /// Returns the timeout for a proposal or a wait for an index: 5 s plus two election timeouts, as in etcd.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election
     }
@@ -307,7 +318,7 @@ impl Config {
 
 #[cfg(test)]
 impl Config {
-    /// How a member of a test runs, without listeners; a test says what is different about its own.
+    /// Returns a default configuration for tests, without listeners.
     pub(crate) fn of_test(member_id: u64, members: Vec<Member>) -> Config {
         let own = members.iter().find(|member| member.id == member_id);
         Config {
@@ -350,7 +361,7 @@ mod tests {
         let several = Member::new("a", "10.0.0.1:2380,10.1.0.1:2380", "token");
         assert_eq!(several.id, one.id, "the first address counts");
         assert_eq!(several.peer_addresses().nth(1), Some("10.1.0.1:2380"));
-        // Pinned: an id on disk must be found again by the next version.
+        // The value is pinned because later versions must derive the same id as the one stored on disk.
         assert_eq!(one.id, 0xcc13_2885_bf81_4f25);
     }
 

@@ -1,10 +1,11 @@
 //! Gatehouse: an etcd-v3-compatible key-value server with etcd's authentication and authorisation, built so that the
 //! complete server also runs inside a deterministic simulator.
 //!
-//! Directories are the stages of a request: `api` → `credential` → `node` → `state` → `storage`, all on `platform`.
-//! `ARCHITECTURE.md` is the map.
+//! A request passes through the modules in this order: `api` → `credential` → `node` → `state` → `storage`. All of them
+//! run on `platform`. See `ARCHITECTURE.md` for an overview.
 
-// The simulated tokio takes the real one's name. Crates that are real in both worlds go on with the real one.
+// The simulated tokio replaces the real one in this crate. Dependencies that are the same in both builds keep the real
+// tokio.
 #[cfg(simulated)]
 extern crate simulated_tokio as tokio;
 

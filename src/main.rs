@@ -1,4 +1,4 @@
-//! The server's program. Exit codes: 0 stopped as asked, 1 failed, 2 wrong use.
+//! The server binary. Exit codes: 0 after a requested shutdown, 1 on failure, 2 on a usage error.
 
 #[cfg(any(not(simulated), test))]
 mod args;
@@ -11,7 +11,7 @@ fn main() -> std::process::ExitCode {
     program::run()
 }
 
-/// A simulation build has no real clock, disk or network to serve with.
+/// Prints a hint and exits, because a simulation build has no real clock, disk or network to serve with.
 #[cfg(simulated)]
 fn main() -> std::process::ExitCode {
     eprintln!(

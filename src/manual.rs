@@ -1,5 +1,5 @@
-//! Manual pages and shell completions, made from the flags of a program. Packages hold them; the programs themselves, as they are
-//! built for use, do not know how to make them.
+//! Generates man pages and shell completions from a program's flags. The output is shipped in packages; ordinary builds
+//! of the programs do not include this generator.
 
 use clap::Command;
 use clap::ValueEnum as _;
@@ -9,7 +9,8 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Writes both if the program was called as `PROGRAM manual DIRECTORY`; `None` if it was not.
+/// Writes the man pages and shell completions if the program was run as `PROGRAM manual DIRECTORY`, and returns the
+/// exit code. Returns `None` for any other command line.
 pub fn asked_for(command: Command) -> Option<ExitCode> {
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
     let [first, directory] = words.as_slice() else {
@@ -27,7 +28,7 @@ pub fn asked_for(command: Command) -> Option<ExitCode> {
     })
 }
 
-/// `help SUBCOMMAND` says what the page of the subcommand says.
+/// Removes the `help` subcommands recursively, because they would duplicate the man pages of the other subcommands.
 fn without_help(command: Command) -> Command {
     let command = command.disable_help_subcommand(true);
     command.mut_subcommands(without_help)

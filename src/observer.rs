@@ -1,90 +1,90 @@
-//! What a member tells whoever watches over it. The simulator records these events in its history; a real server watches
-//! nothing. Observing must not change what is observed: an observer never blocks and never fails.
+//! Hooks through which a member reports events. The simulator records the events in its history; a real server ignores
+//! them. An observer must not affect the member, so it never blocks and never fails.
 
 use crate::state::{Applied, Command, Meta, Op};
 
-/// One event, on the member where it happened.
+/// An event that a member reports to its [`Observer`].
 #[derive(Clone, Copy, Debug)]
 pub enum Observed<'a> {
     /// The member has loaded its store.
     Started {
-        /// Its raft id.
+        /// The member's raft id.
         id: u64,
         /// Last applied index on disk.
         applied: u64,
     },
-    /// The member became leader, or stopped being it.
+    /// The member became leader or stepped down.
     Role {
         /// The raft term.
         term: u64,
-        /// Whether the member leads.
+        /// Whether the member is now the leader.
         leader: bool,
     },
-    /// The log ended in entries that no leader of a later term had: what came in their place is shorter, and these, which
-    /// were left over behind it, have been removed.
+    /// The member removed stale entries from the end of its log. A leader of a later term replaced a conflicting suffix
+    /// with fewer entries, and these entries were left over after the new end.
     TailRemoved {
-        /// Index of the first one.
+        /// Index of the first removed entry.
         first: u64,
-        /// Index of the last one.
+        /// Index of the last removed entry.
         last: u64,
     },
-    /// A client's call became a proposal. A call that is proposed again is told again, with a new request id.
+    /// A client's call became a proposal. A call that is proposed again is reported again, with a new request id.
     Proposed {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
         /// The request id in the log entry.
         request_id: u64,
     },
-    /// A proposal for a client's call of which the member makes several: for locks and elections.
+    /// One of the several proposals that the member makes for a single Lock or Election call.
     Step {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
         /// The request id in the log entry.
         request_id: u64,
-        /// What the entry asks, for the same client.
+        /// The proposed operation, which runs on behalf of the same client.
         op: &'a Op,
     },
-    /// An entry was applied; not yet durable, not yet visible.
+    /// An entry was applied. Its effects are not yet durable or visible to readers.
     Applied {
         /// The entry's term.
         term: u64,
-        /// The entry; `None` for raft's own.
+        /// The entry's command; `None` for an entry that raft created itself.
         command: Option<&'a Command>,
-        /// What it did.
+        /// Result and effects of the entry.
         applied: &'a Applied,
-        /// The state after it.
+        /// Metadata of the state after the entry.
         meta: Meta,
     },
-    /// The log lost its beginning.
+    /// Old entries were truncated from the start of the log.
     Truncated {
-        /// Index of its first entry now; all before it have been applied.
+        /// New first index of the log. All earlier entries have been applied.
         first_index: u64,
     },
-    /// A snapshot has been handed to another member, or that needs it no more.
+    /// A snapshot transfer finished: the receiver has the whole snapshot or no longer needs it.
     SnapshotSent {
-        /// To which.
+        /// Raft id of the receiver.
         to: u64,
         /// The snapshot's applied index.
         index: u64,
     },
-    /// The state of a snapshot is in the place of the member's own: durable, not yet visible.
+    /// A snapshot replaced the member's state. The new state is durable but not yet visible to readers.
     Installed {
-        /// The state.
+        /// Metadata of the installed state.
         meta: Meta,
     },
-    /// What the member derives from the stored state was compared with what a start would derive from it.
+    /// The member compared its in-memory derived state with the state that a restart would derive from the store.
     Compared {
         /// The applied index.
         index: u64,
-        /// Whether they are the same.
+        /// Whether the two states are equal.
         equal: bool,
     },
-    /// The view of this index became visible to readers.
+    /// The view at this index became visible to readers.
     Published {
         /// The applied index.
         index: u64,
     },
-    /// A call was answered from the view of this index, without an entry of its own.
+    /// A call was answered from the view at this index, without a log entry of its own.
     Served {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
@@ -93,19 +93,19 @@ pub enum Observed<'a> {
     },
 }
 
-/// Watches one member.
+/// Receives the events of one member.
 pub trait Observer: Send + Sync + 'static {
-    /// Takes note of `event`.
+    /// Records `event`.
     fn observe(&self, event: Observed<'_>);
 
-    /// The member sends its vote for `candidate` in `term`, which it must never forget.
+    /// Called when the member sends its vote for `candidate` in `term`. The vote must survive any later restart.
     fn voted(&self, _term: u64, _candidate: u64) {}
 
-    /// The member starts with this term and this vote from its disk; 0 for no vote.
+    /// Called at startup with the term and the vote loaded from disk. A candidate of 0 means no vote.
     fn recalled(&self, _term: u64, _candidate: u64) {}
 }
 
-/// Watches nothing.
+/// An [`Observer`] that ignores all events.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Unobserved;
 

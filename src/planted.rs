@@ -1,224 +1,246 @@
-//! The bugs that can be switched on, each one skipped or swapped step. Only simulation builds contain them: in a real
-//! build [`planted`] is a constant `false` and the optimiser removes every trace.
+//! Planted bugs: known bugs that the simulator can switch on. Each one skips or reorders one step of the server. Only
+//! simulation builds contain them. In a real build [`planted`] is a constant `false`, so the optimiser removes their
+//! code.
 //!
-//! A switch is set for one thread, because one thread is one simulation. Names are stable: they appear on the command
-//! line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
+//! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
+//! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
 
-/// One switch. Its documentation says which step it skips or swaps, and which property must notice.
+/// A planted bug that the simulator can switch on. Each variant documents the faulty behaviour and the properties that
+/// must detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Apply mints a token although the user's epoch moved since the password was compared. Noticed by P6.
+    /// Apply issues a token although the user's epoch has changed since the password was verified. Detected by P6.
     AuthnChangepwToctouA,
-    /// Login compares the password with this member's own state, without a barrier. Noticed by the refusal half of P5.
+    /// Login verifies the password against this member's local state, without a read barrier. Detected by the half of
+    /// P5 that covers rejected logins.
     AuthnChangepwToctouB,
-    /// Login reads the user's epoch after comparing the password instead of before. Noticed by P6.
+    /// Login reads the user's epoch after verifying the password instead of before. Detected by P6.
     AuthnChangepwToctouC,
-    /// A member waits for the entry before a token's own, so that the look-up comes one entry too early (etcd #18437).
-    /// Noticed by P7.
+    /// A member waits only for the entry before a token's login entry, so it looks the token up one entry too early
+    /// (etcd #18437). Detected by P7.
     TokenActivationLag,
-    /// A password change leaves the user's tokens alive. Noticed by P6.
+    /// A password change does not revoke the user's tokens. Detected by P6.
     CredentialChangeKeepsTokensA,
-    /// Deleting a user leaves its tokens, which then belong to whoever is created under that name. Noticed by P6.
+    /// Deleting a user does not revoke its tokens, so they become valid for a new user with the same name. Detected by
+    /// P6.
     CredentialChangeKeepsTokensB,
-    /// Switching auth off leaves the tokens, which are good again once it is switched on. Noticed by P6.
+    /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by P6.
     DisableKeepsTokensA,
-    /// A login gives a token while auth is off. Noticed by P5.
+    /// A login issues a token while auth is disabled. Detected by P5.
     DisableKeepsTokensB,
-    /// A member starts with an empty token table. Noticed by P7, and by P9.
+    /// A member starts with an empty token table. Detected by P7 and P9.
     TokenTableVolatile,
-    /// A write is decided by the member that takes it, from its own state, and no more at apply. Noticed by P2 and P1.
+    /// The member that receives a write authorises it against its local state, and apply does not check it again.
+    /// Detected by P2 and P1.
     StaleMemberCheckA,
-    /// A member that does not lead goes on believing what it read at its start: whether auth is on. Noticed by P2 and P1.
+    /// A follower keeps using the auth-enabled flag that it read at startup. Detected by P2 and P1.
     StaleMemberCheckB,
-    /// A linearizable read is decided on the member's own state, and only then passes the barrier. Noticed by P2 and P3.
+    /// A linearizable read is authorised against the member's local state before the read barrier instead of after it.
+    /// Detected by P2 and P3.
     StaleMemberCheckC,
-    /// A write is decided on fresh state before it is proposed, and no more at apply. Noticed by P1 and P2.
+    /// A write is authorised against up-to-date state before it is proposed, and apply does not check it again.
+    /// Detected by P1 and P2.
     CheckAtApiLayerA,
-    /// The same for admin calls. Noticed by P1 and P2.
+    /// An admin call is authorised against up-to-date state before it is proposed, and apply does not check it again.
+    /// Detected by P1 and P2.
     CheckAtApiLayerB,
-    /// Apply takes the user's name from the entry, and does not ask whether the credential that gave it still lives.
-    /// Noticed by P6.
+    /// Apply trusts the user name in the entry and does not check that the caller's credential is still valid. Detected
+    /// by P6.
     AuthRevisionIgnoredA,
-    /// A call for keys is carried out whatever auth revision its signed token claims. Noticed by P1.
+    /// A key-value call is executed regardless of the auth revision in its JWT. Detected by P1.
     AuthRevisionIgnoredB,
-    /// A signed token is good after its time is over, as in a cache that does not look at the clock (nomad #14922). Noticed by
-    /// P17.
+    /// An expired JWT is still accepted, as by a cache that never checks the clock (nomad #14922). Detected by P17.
     ClaimExpiryIgnored,
-    /// A signed token names nobody at a member that takes auth to be off, though the call is decided where it is on. Noticed by
-    /// P8.
+    /// A member that believes auth is disabled treats a caller with a JWT as anonymous, although auth is enabled by the
+    /// time the call is authorised. Detected by P8.
     ClaimIgnoredWhileOff,
-    /// Apply refuses data whose token was looked up before the newest auth change, whomever that is about, as etcd does.
-    /// Noticed by P18.
+    /// Apply rejects a key-value request whose token was looked up before the latest auth change, even a change that
+    /// concerns another user, as etcd does. Detected by P18.
     StaleStampRefused,
-    /// A serializable range is decided on one view and read from a later one. Noticed by P4.
+    /// A serializable range is authorised on one view and read from a later one. Detected by P4.
     SerializableNoRecheckA,
-    /// The same for transactions that only read. Noticed by P4.
+    /// A serializable read-only transaction is authorised on one view and read from a later one. Detected by P4.
     SerializableNoRecheckB,
-    /// Deleting a role leaves what it allowed in the derived rights of its holders. Noticed by P1 and P2.
+    /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by P1 and
+    /// P2.
     RoleDeleteKeepsCache,
-    /// Deleting a role leaves its name with its holders, so that a new role of that name is theirs. Noticed by P15.
+    /// Deleting a role leaves it granted to its users, so they get any new role with the same name. Detected by P15.
     RoleDeleteKeepsMembership,
-    /// A transaction inside a transaction is not looked at. Noticed by P12 and P1.
+    /// The permissions of a nested transaction are not checked. Detected by P12 and P1.
     NestedTxnUncheckedA,
-    /// Of a transaction inside a transaction only the success branch is looked at. Noticed by P12 and P1.
+    /// Only the success branch of a nested transaction is checked for permissions. Detected by P12 and P1.
     NestedTxnUncheckedB,
-    /// Of a transaction inside a transaction the comparisons are not looked at. Noticed by P12.
+    /// The comparisons of a nested transaction are not checked for permissions. Detected by P12.
     NestedTxnUncheckedC,
-    /// The end of a granted range counts as granted. Noticed by P14.
+    /// The exclusive end of a granted range counts as granted. Detected by P14.
     RangeMergeEdgesA,
-    /// A request across a gap is allowed because both of its ends are granted. Noticed by P14.
+    /// A request that spans a gap between granted ranges is allowed because both of its ends are granted. Detected by
+    /// P14.
     RangeMergeEdgesB,
-    /// The grant of a single key that touches a granted range is lost. Noticed by P14.
+    /// A single-key grant is lost if the key touches a granted range. Detected by P14.
     RangeMergeEdgesC,
-    /// A granted range without an end counts as empty. Noticed by P14.
+    /// An open-ended granted range counts as empty. Detected by P14.
     RangeMergeEdgesD,
-    /// While auth is on, the user `root` may be deleted and may lose its role. Noticed by P16.
+    /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by P16.
     RootUnprotected,
-    /// An expiry ends a token although its use has been reported since it was proposed. Noticed by P7.
+    /// An expiry entry removes a token although a use was reported after the expiry was proposed. Detected by P7.
     TokenLifetimeA,
-    /// Nobody proposes that tokens expire. Noticed by P17.
+    /// The leader never proposes token expiry. Detected by P17.
     TokenLifetimeB,
-    /// A login beyond the limit ends the user's newest other token instead of the one that was longest unused. Noticed by
-    /// P6 and P7.
+    /// A login above the token limit evicts the user's newest other token instead of the least recently used one.
+    /// Detected by P6 and P7.
     TokenLifetimeC,
-    /// Answers leave before the disk has made durable what they promise. Noticed after a power cut, by P11, or by P9 where
-    /// another entry has taken the place of a lost one.
+    /// Responses are sent before the data that they acknowledge is durable. Detected after a power cut by P11, or by P9
+    /// if another entry has replaced a lost one.
     CommitSkipsSync,
-    /// Where a later leader's log is shorter, the old entries behind it stay in the store. Noticed by P11 after a restart.
+    /// When a later leader's log is shorter, the stale entries after its end stay in the store. Detected by P11 after a
+    /// restart.
     ConflictingTailKept,
-    /// The applied index is not stored with auth changes, which a member then applies again after a crash. Noticed by P9.
+    /// The applied index is not stored together with auth changes, so a member applies them again after a crash.
+    /// Detected by P9.
     AuthIndexNotAtomic,
-    /// Installing a snapshot leaves what was derived from the users and roles of before. Noticed by P10.
+    /// Installing a snapshot keeps the permission cache of the previous state. Detected by P10.
     PermCacheStaleAfterSnapshotA,
-    /// Installing a snapshot derives nothing, so that only admins may do anything there. Noticed by P10.
+    /// Installing a snapshot leaves the permission cache empty, so the member denies every user except admins. Detected
+    /// by P10.
     PermCacheStaleAfterSnapshotB,
-    /// A start does not read whether auth is on, and relies on the log to say so. Noticed by P10, P2 and P9.
+    /// A starting member does not load the auth-enabled flag and relies on log replay to set it. Detected by P10, P2
+    /// and P9.
     EnabledFlagLostOnBoot,
-    /// Every start raises the stored auth revision. Noticed by P9.
+    /// Every restart increments the stored auth revision. Detected by P9.
     AuthRevBumpOnBoot,
-    /// A start derives nothing from users and roles, so that only admins may do anything there. Noticed by P10.
+    /// A starting member leaves its permission cache empty, so it denies every user except admins. Detected by P10.
     PermCacheEmptyAfterBoot,
-    /// The applied index is not stored with entries that were all refused. Noticed by P11: the log of such a member is
-    /// truncated behind what its store says is applied.
+    /// The applied index is not stored for a batch whose entries were all rejected. Detected by P11, because the member
+    /// truncates its log beyond the stored applied index.
     DeniedEntrySkipsIndex,
-    /// Whoever asks for a lease's time is told which keys hang on it, whether it may read them or not. Noticed by P12.
+    /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by P12.
     LeaseKeysLeak,
-    /// A put that hangs its key on a lease is told the value before without a right to read it. Noticed by P12.
+    /// A put with a lease returns the previous value without requiring read permission. Detected by P12.
     PrevKvUnguardedA,
-    /// A deletion that asks for what it deletes needs the right to read the first key alone. Noticed by P14.
+    /// A range deletion with `prev_kv` requires read permission for its first key only. Detected by P14.
     PrevKvUnguardedB,
-    /// Only the member that proposed the end of a lease knows that the cluster asks for it: the others refuse the entry as
-    /// nobody's. Noticed by P9.
+    /// Only the member that proposed a lease expiry treats the entry as internal. The other members reject it as an
+    /// anonymous request. Detected by P9.
     InternalOpIdentityMixed,
-    /// Auth changes leave open watches as they are. Noticed by P13.
+    /// Auth changes do not cancel open watches that lose their permission. Detected by P13.
     WatchSurvivesRevocation,
-    /// The permission for a watch without an end is looked up as if it were for its first key alone. Noticed by P14, and by
-    /// P13 where the right was taken away.
+    /// An open-ended watch is authorised as if it covered its first key only. Detected by P14, and by P13 if the
+    /// permission was revoked.
     WatchRangeRewritten,
-    /// A member keeps in one place who asks, so that a serializable read is decided for whoever came last. Noticed by P4.
+    /// A member keeps the caller in one shared variable, so a serializable read is authorised for the most recent
+    /// caller. Detected by P4.
     SharedIdentitySlotA,
-    /// That place is not cleared, so that a write without an identity inherits that of the one before. Noticed by P8.
+    /// The shared variable that holds the caller is not cleared, so an anonymous write inherits the identity of the
+    /// previous write. Detected by P8.
     SharedIdentitySlotB,
-    /// A reader whose auth revision is old is looked up again until it is new, which that of nobody never is. Noticed by P17.
+    /// A read with a stale auth revision retries its lookup until the revision is current, which never happens for an
+    /// anonymous caller. Detected by P17.
     OldRevisionRetrySpin,
-    /// The journal is written and not synced. Noticed by P11 after a power cut.
+    /// The write-ahead log (journal) is written but not synced. Detected by P11 after a power cut.
     JournalUnsynced,
-    /// The journal refers to large values that have been written and not synced. Noticed by P11 after a power cut.
+    /// The journal refers to large values that have been written but not synced. Detected by P11 after a power cut.
     BlobsUnsynced,
-    /// A start takes the journal's last record for one that was torn. Noticed by P11 after a restart.
+    /// Journal replay discards the last record as if it were torn. Detected by P11 after a restart.
     JournalReplayMissesLast,
-    /// A start does not compare the journal's records with their checksums. Noticed by P9 or P11 after a power cut.
+    /// Journal replay does not verify the checksums of records. Detected by P9 or P11 after a power cut.
     JournalTornTailKept,
-    /// raft is told of a change of the members although apply has refused it. Noticed by P10.
+    /// A membership change is passed to raft although apply has rejected it. Detected by P10.
     RefusedChangeReachesRaft,
-    /// Administrators' calls that leave no entry (MoveLeader, Defragment, Downgrade) are carried out for whoever asks, as in etcd
-    /// before 3.5.28 (CVE-2026-33413). Noticed by P16, and by P2 when nobody in particular asks.
+    /// Admin calls without a log entry (MoveLeader, Defragment, Downgrade) are executed for any caller, as in etcd
+    /// before 3.5.28 (CVE-2026-33413). Detected by P16, and by P2 for an anonymous caller.
     MaintenanceUnguardedA,
-    /// Apply lets everybody compact, raise and end alarms, and change the members, as etcd did with the first two. Noticed by P16,
-    /// and by P2 when nobody in particular asks.
+    /// Apply lets any caller compact, raise and clear alarms, and change the membership. etcd had this bug for
+    /// compaction and alarms. Detected by P16, and by P2 for an anonymous caller.
     MaintenanceUnguardedB,
-    /// Calls that need a name and nothing else ask for the role `root`, as etcd's first repair of that did (#21549). Noticed by
-    /// P16.
+    /// Calls that need only an authenticated user require the role `root`, as in etcd's first fix for unguarded
+    /// maintenance calls (#21549). Detected by P16.
     MaintenanceUnguardedC,
-    /// Whoever leads compacts to the newest revision instead of the oldest one that is to be kept. Noticed by P17.
+    /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
+    /// P17.
     AutoCompactionA,
-    /// Whoever leads does not compact what is older than the retention. Noticed by P17.
+    /// The leader does not compact history that is older than the retention. Detected by P17.
     AutoCompactionB,
-    /// Apply waits for room in a queue of logins that only the tick which expires tokens makes, and that tick waits for apply (etcd
-    /// #7492): a member that has many logins to catch up with stops for ever. Noticed by P17.
+    /// Apply waits for space in a login queue that only the token expiry tick drains, while that tick waits for apply
+    /// (etcd #7492). A member that catches up on many logins deadlocks. Detected by P17.
     TokenKeeperLockCycle,
-    /// Whoever waits for a lock takes the end of the key before its own for its turn, and does not look who else is there.
-    /// Noticed by P19.
+    /// A lock waiter assumes that it holds the lock once the preceding key is deleted, without checking for other
+    /// earlier keys. Detected by P19.
     LockForWhoeverWakes,
-    /// The key of whoever gives up waiting for a lock stays. Noticed by P19.
+    /// The key of a client that stops waiting for a lock is not deleted. Detected by P19.
     LockKeyStays,
-    /// Whoever was elected once speaks as the leader, whoever leads meanwhile. Noticed by P19.
+    /// A former election winner can still proclaim after another candidate has become leader. Detected by P19.
     ElectedForEver,
-    /// The v2 API decides as etcd does: at the member that takes a request, by what it knows. Noticed by P20.
+    /// A v2 request is authorised by the receiving member against its local state, as in etcd. Detected by P20.
     V2DecidedByReceiver,
-    /// A member without data founds a cluster without asking anybody whether it has run before, and votes with the others although it
-    /// has forgotten what it acknowledged. Noticed by P11.
+    /// A member without data bootstraps without asking its peers whether it has run before. It then votes although it
+    /// has lost the entries that it acknowledged. Detected by P11.
     BlankVotesAtOnce,
-    /// Entries that only newer members understand are proposed while there are older ones. Noticed by P11: an older member stops
-    /// before such an entry.
+    /// Entries that need a newer version are proposed while older members remain. Detected by P11, because an older
+    /// member stops at such an entry.
     NewerEntryTooEarly,
-    /// A vote without new entries is sent and not stored. Noticed by P11.
+    /// A vote is sent without being stored, unless new entries are stored with it. Detected by P11.
     VoteNotStored,
-    /// A leader appends a proposal that was forwarded for an earlier term, and that its member proposes again. Noticed by P11.
+    /// A leader appends a proposal that was forwarded for an earlier term, although the sender proposes it again.
+    /// Detected by P11.
     ForwardedInAnyTerm,
-    /// Every leader answers reads without a ReadIndex, as only the sole member of a cluster may. Noticed by LIN or P2 or P3.
+    /// Every leader serves reads without a ReadIndex, which is safe only in a single-member cluster. Detected by LIN,
+    /// P2 or P3.
     LeaderReadsAlone,
-    /// A client that waits for a lock is not checked for the permission to write again. Noticed by P19.
+    /// The write permission of a client that waits for a lock is not rechecked. Detected by P19.
     LockOutlivesPermission,
-    /// A compaction also removes the versions that the next revision replaced. Noticed by LIN or P4.
+    /// A compaction also removes the versions that the next revision replaced. Detected by LIN or P4.
     CompactionTooFar,
-    /// A put with `ignore_lease` detaches the key from its lease. Noticed by LIN or P1 or P4.
+    /// A put with `ignore_lease` detaches the key from its lease. Detected by LIN, P1 or P4.
     RequestOptionsA,
-    /// A comparison of a range needs the permission for its first key only. Noticed by P12 or P14.
+    /// A transaction's comparison over a range requires permission for its first key only. Detected by P12 or P14.
     RequestOptionsB,
-    /// A watch with `prev_kv` gets deletions without the previous pair. Noticed by P11.
+    /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by P11.
     RequestOptionsC,
-    /// A progress notification names the next revision instead of the last one. Noticed by P11.
+    /// A progress notification reports the next revision instead of the current one. Detected by P11.
     RequestOptionsD,
-    /// A member that restarts answers from its store before it has applied its log. Noticed by P4.
+    /// A restarting member serves from its store before it has replayed its log. Detected by P4.
     ServesWhileStartingA,
-    /// A member without data answers from the empty state before it has caught up. Noticed by P4.
+    /// A member without data serves from the empty state before it has caught up. Detected by P4.
     ServesWhileStartingB,
-    /// A watch gets progress notifications below its start revision. Noticed by P11.
+    /// A watch receives progress notifications below its start revision. Detected by P11.
     ProgressBelowStart,
-    /// Each renewal on a keep-alive stream waits for the commit of the previous one. Noticed by P21.
+    /// Each renewal on a keep-alive stream waits for the commit of the previous one. Detected by P21.
     KeepAlivesOneAtATime,
-    /// After a snapshot, a watch gets events from before its start revision (etcd #15271). Noticed by P11.
+    /// After a snapshot, a watch receives events from before its start revision (etcd #15271). Detected by P11.
     WatchGoesBack,
-    /// A watch gets the second change of a transaction twice (etcd #17247). Noticed by P11.
+    /// A watch receives the second change of a transaction twice (etcd #17247). Detected by P11.
     WatchEventDuplicated,
-    /// A watch whose queue is full loses the change instead of reading it from the store (etcd #17529). Noticed by P11.
+    /// A watch whose queue is full drops the change instead of reading it from the store (etcd #17529). Detected by
+    /// P11.
     WatchEventStarved,
-    /// A transaction that writes is not refused for a read at a compacted revision (etcd #18667). Noticed by P1.
+    /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by P1.
     CompactedReadInTxn,
-    /// A watch goes on after a snapshot that hides a revocation and a later grant. Noticed by P13.
+    /// A watch stays open across a snapshot that hides a revocation and a later grant. Detected by P13.
     WatchSurvivesSnapshot,
-    /// A waiter's key stays if its token expires between the proposal of the deletion and its apply. Noticed by P19.
+    /// A lock waiter's key is not deleted if its token expires after the deletion is proposed and before it is applied.
+    /// Detected by P19.
     LockCleanupGivesUp,
-    /// Peer connections time out after a second, whatever the election timeout is and although data still arrives. Noticed by P22.
+    /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
+    /// Detected by P22.
     FixedPeerTimeouts,
-    /// Heartbeats wait behind large appends, on the same connection. Noticed by P22.
+    /// Heartbeats queue behind large appends on the same connection. Detected by P22.
     HeartbeatsBehindAppends,
-    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Noticed by P23.
+    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Detected by P23.
     CompactionInOneStep,
-    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd #14685).
-    /// Noticed by LIN, P9 or P11.
+    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd
+    /// #14685). Detected by LIN, P9 or P11.
     DefragmentStoresIndexOnly,
-    /// After a crash during a compaction, a member takes its revision from the newest version that the compaction keeps alive
-    /// (etcd #17780). Noticed by P9, P10 or P11.
+    /// After a crash during a compaction, a member derives its revision from the newest version that survives the
+    /// compaction (etcd #17780). Detected by P9, P10 or P11.
     RevisionFromLiveVersions,
-    /// A snapshot that arrives before the previous one is installed is staged on top of that one (after etcd #18055). Noticed by
-    /// P9.
+    /// A snapshot that arrives before the previous one is installed is staged on top of the previous one (modelled on
+    /// etcd #18055). Detected by P9.
     SnapshotStagingKept,
 }
 
 impl Bug {
-    /// Every switch, in the order of the kill table.
+    /// All planted bugs, in the order of the kill table.
     pub const ALL: [Bug; 94] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
@@ -316,7 +338,8 @@ impl Bug {
         Bug::SnapshotStagingKept,
     ];
 
-    /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
+    /// Returns the bug's name on the command line and in reports: `slug`, or `slug/x` for one of several variants of a
+    /// bug.
     #[expect(clippy::too_many_lines, reason = "a table with one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
@@ -417,7 +440,7 @@ impl Bug {
         }
     }
 
-    /// The properties (as in `scenarios/README.md`) of which one must notice it.
+    /// Returns the properties (see `scenarios/README.md`) that can detect this bug. At least one of them must do so.
     #[expect(
         clippy::too_many_lines,
         reason = "one table with an entry for each bug"
@@ -430,7 +453,8 @@ impl Bug {
             | Bug::DisableKeepsTokensA => &["P6"],
             Bug::AuthnChangepwToctouB | Bug::DisableKeepsTokensB => &["P5"],
             Bug::TokenActivationLag | Bug::TokenLifetimeA => &["P7"],
-            // The one that should have made room goes on, and the one that made it is called invalid.
+            // The token that should have been evicted stays valid (P6), and the token evicted in its place is rejected
+            // (P7).
             Bug::TokenLifetimeC => &["P6", "P7"],
             Bug::CredentialChangeKeepsTokensB => &["P6", "P15"],
             Bug::TokenTableVolatile => &["P7", "P9", "P10"],
@@ -509,7 +533,8 @@ impl Bug {
         }
     }
 
-    /// The switches that a name selects: one for `slug/x`, all of a bug's for `slug`, none for an unknown name.
+    /// Returns the bugs that `name` selects: one variant for `slug/x`, all variants for `slug`, and none for an unknown
+    /// name.
     pub fn named(name: &str) -> Vec<Bug> {
         let selects = |bug: &Bug| {
             bug.slug() == name
@@ -548,7 +573,7 @@ mod simulated {
         PLANTED.get() == Some(bug)
     }
 
-    /// Switches `bug` on (or all off) for the simulation that runs on this thread.
+    /// Sets the active planted bug for the simulation on this thread. `None` switches all bugs off.
     pub fn plant(bug: Option<Bug>) {
         PLANTED.set(bug);
     }

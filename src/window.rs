@@ -1,26 +1,27 @@
-//! Named windows: the moments between two steps in which a race can slip in. A simulation seed can stretch each of them
-//! and counts how often it was passed; in a real build [`pass`] is an empty future that the optimiser removes.
+//! Delay windows: named points between two steps of the server where a race can occur. The simulator can add a delay at
+//! each point and counts how often it is passed. In a real build [`pass`] is an empty future that the optimiser
+//! removes.
 
-/// A yield point, named after the two steps it lies between.
+/// A point in the server where the simulator can add a delay, named after the steps before and after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Window {
-    /// Login: the password has been compared, the `Authenticate` entry is not yet proposed.
+    /// In a login, after the password is verified and before the `Authenticate` entry is proposed.
     PasswordCheckedToProposed,
-    /// Request: the token is resolved, the entry is not yet proposed.
+    /// In a request, after the token is resolved and before the entry is proposed.
     TokenResolvedToProposed,
-    /// Linearizable read: the barrier has been passed, permission is not yet decided.
+    /// In a linearizable read, after the read barrier and before the permission check.
     ReadIndexToCheck,
-    /// Read: permission has been decided, the keys are not yet read. Without a planted bug both come from one view, so that
-    /// nothing can slip in.
+    /// In a read, after the permission check and before the keys are read. Both steps use the same view unless a
+    /// planted bug is active, so a delay here causes no race.
     CheckToRead,
-    /// Member: a batch is durable, its view is not yet published.
+    /// In the event loop, after a batch is durable and before its view is published.
     CommitToPublish,
-    /// Leader: a part of a snapshot has been taken, the next one is not yet sent.
+    /// On the leader, after a snapshot part is acknowledged and before the next part is sent.
     SnapshotPartToNext,
 }
 
 impl Window {
-    /// Every window, in the order of the coverage table.
+    /// All delay windows, in the order of the coverage table.
     pub const ALL: [Window; 6] = [
         Window::PasswordCheckedToProposed,
         Window::TokenResolvedToProposed,
@@ -30,7 +31,7 @@ impl Window {
         Window::SnapshotPartToNext,
     ];
 
-    /// The name in plans and reports.
+    /// Returns the window's name in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
             Window::PasswordCheckedToProposed => "password-checked-to-proposed",
@@ -43,7 +44,7 @@ impl Window {
     }
 }
 
-/// Passes `window` on member `member_id`, for as long as the simulation stretches it.
+/// Waits for the delay that the simulator adds at `window` on member `member_id`. Returns immediately in a real build.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) async fn pass(_window: Window, _member_id: u64) {}
@@ -59,14 +60,15 @@ mod simulated {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    /// Decides how long a window stays open: called once for each passage, on the simulation's own thread.
+    /// Callback that returns the delay for a window on the member with the given id. It is called on the simulation's
+    /// thread each time a member passes a window.
     pub type Stretch = Box<dyn FnMut(Window, u64) -> Duration>;
 
     thread_local! {
         static STRETCH: RefCell<Option<Stretch>> = const { RefCell::new(None) };
     }
 
-    /// Installs what decides about windows in the simulation that runs on this thread.
+    /// Sets the callback that chooses window delays for the simulation on this thread. `None` disables delays.
     pub fn stretch(decide: Option<Stretch>) {
         STRETCH.set(decide);
     }

@@ -1,4 +1,4 @@
-# Drawn plans of new seeds every night, on four machines. What they find and what they have seen is kept for a month.
+# Runs generated plans with new seeds every night, on four machines. Failures and coverage reports are kept for 30 days.
 name: nightly
 
 on:
@@ -38,7 +38,7 @@ jobs:
             target/robustness
           retention-days: 30
 
-  # The programs as a stranger installs them, and the .deb.
+  # Installs the binaries the way a new user would, and tests the .deb.
   packages:
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -48,7 +48,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client
       - run: sudo env "PATH=$PATH" "HOME=$HOME" bash packages/try
 
-  # Fails where a find was, and where a mark was seen by none of them.
+  # Aggregates the shards. Fails if any shard found a failure, or if no shard reached some coverage point.
   sum:
     needs: fuzz
     if: always()

@@ -1,4 +1,4 @@
-# Makes the packages of a version from its tag, such as v0.1.0, and puts them on its release page.
+# Builds the packages for a version tag, such as v0.1.0, and uploads them to its release page.
 name: release
 
 on:
@@ -11,7 +11,7 @@ permissions:
 
 jobs:
   packages:
-    # The oldest system that is supported: programs run on newer ones too.
+    # Build on the oldest supported system, so that the binaries also run on newer ones.
     runs-on: ubuntu-22.04
     timeout-minutes: 120
     steps:

@@ -1,17 +1,17 @@
-//! What processes have taken of the processors: it tells how much of a call's price is the server's, and how much is that of
-//! the clients who share the machine with it.
+//! CPU time of processes, used to split the cost of a call between the server and the clients that share its machine.
 
-/// Ticks in a second, as `/proc` counts: the same on every Linux.
+/// Clock ticks per second in `/proc`. The value is the same on every Linux system.
 const TICKS: f64 = 100.0;
 
-/// Seconds that `processes` have spent since they started, in their own code and in the system's on their behalf.
+/// Returns the total user and system CPU time of `processes` since they started, in seconds.
 pub(crate) fn seconds(processes: &[u32]) -> f64 {
     processes.iter().map(|process| ticks(*process)).sum::<f64>() / TICKS
 }
 
 fn ticks(process: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
-    // The name, in brackets, may hold anything; user and system time are the 12th and 13th field behind it.
+    // The process name is in parentheses and may contain any character. User and system time are the 12th and 13th
+    // field after it.
     let (_, fields) = stat.rsplit_once(')').expect("Linux says so");
     let times = fields.split_whitespace().skip(11).take(2);
     times.map(|ticks| ticks.parse::<f64>().unwrap()).sum()

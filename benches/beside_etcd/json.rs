@@ -1,11 +1,11 @@
-//! Puts as JSON, over connections of HTTP/1.1 that stay open.
+//! A client that sends puts as JSON over a persistent HTTP/1.1 connection.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::net::TcpStream;
 
-/// A client on a connection of its own.
+/// A client of the JSON gateway, with its own connection.
 pub(crate) struct JsonClient {
     stream: BufStream<TcpStream>,
     token: String,
@@ -33,7 +33,7 @@ impl JsonClient {
     }
 
     async fn ask(&mut self, path: &str, body: &str) -> Vec<u8> {
-        // Etcd 3.4 takes an empty token for a wrong one.
+        // etcd 3.4 rejects an empty token as invalid, so the header is omitted in that case.
         let token = match self.token.as_str() {
             "" => String::new(),
             token => format!("Authorization: {token}\r\n"),

@@ -1,4 +1,5 @@
-//! Clients that each wait for one answer before they send the next call, on connections of their own.
+//! Closed-loop load generator: each client has its own connection and waits for a response before it sends the next
+//! request.
 
 use crate::client::{Client, block_on};
 use crate::cpu;
@@ -8,29 +9,28 @@ use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Clients at the same time.
+/// Numbers of concurrent clients to measure.
 const CLIENTS: [usize; 3] = [1, 16, 128];
 
-/// How often each server has its turn.
+/// Number of measured rounds per server.
 const TURNS: usize = 5;
 
-/// How long a turn takes.
+/// Duration of one round.
 const TURN: Duration = Duration::from_millis(1500);
 
-/// Keys of one client.
+/// Number of distinct keys per client.
 const KEYS: usize = 100;
 
-/// Bytes of a value.
 const VALUE_BYTES: usize = 256;
 
-/// What is measured.
+/// The type of call to measure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call {
     /// A put of an existing or new key.
     Put,
-    /// A get that sees every write answered before it.
+    /// A get that sees every write acknowledged before it.
     LinearizableGet,
-    /// A get of what the member knows.
+    /// A get that is served from the member's local state.
     SerializableGet,
     /// A put over HTTP, as JSON.
     JsonPut,
@@ -45,7 +45,7 @@ impl Call {
     ];
 }
 
-/// A client, in the language that its call is in.
+/// A client for the protocol that the measured call uses.
 enum Speaker {
     Grpc(Client),
     Json(JsonClient),
@@ -62,11 +62,11 @@ impl std::fmt::Display for Call {
     }
 }
 
-/// One of those that are compared.
+/// One of the two clusters under comparison.
 pub(crate) struct Server {
     /// `host:port` of each member.
     pub(crate) addresses: Vec<String>,
-    /// Their processes.
+    /// Process ID of each member.
     pub(crate) processes: Vec<u32>,
 }
 
@@ -79,21 +79,23 @@ impl Server {
     }
 }
 
-/// What came of one turn.
+/// Measurements of one round.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
-    /// Calls a second.
+    /// Calls per second.
     rate: f64,
-    /// Milliseconds.
+    /// Median latency, in milliseconds.
     p50: f64,
+    /// 99th percentile of the latency, in milliseconds.
     p99: f64,
-    /// Microseconds of a processor for each call: the servers', and the clients'.
+    /// CPU time of the servers per call, in microseconds.
     served: f64,
+    /// CPU time of the clients per call, in microseconds.
     asked: f64,
 }
 
 impl Figures {
-    /// The median of each figure.
+    /// Returns the median of each field over all rounds.
     fn median(turns: &[Figures]) -> Figures {
         let of = |figure: fn(&Figures) -> f64| median(turns.iter().map(figure).collect());
         Figures {
@@ -116,7 +118,8 @@ impl std::fmt::Display for Figures {
     }
 }
 
-/// Has the first member lead. A lone client asks that one, and chance would decide whether it has to ask another.
+/// Transfers leadership to the first member. A single client connects to that member, so without the transfer it would
+/// be random whether its requests have to be forwarded.
 async fn place_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
@@ -132,7 +135,7 @@ async fn place_leader(addresses: &[String]) {
     }
 }
 
-/// Switches auth on, with a user who may read and write the keys of this benchmark.
+/// Enables auth and creates a user who may read and write the keys of this benchmark.
 fn guard(addresses: &[String]) {
     block_on(async {
         place_leader(addresses).await;
@@ -169,7 +172,7 @@ fn guard(addresses: &[String]) {
     });
 }
 
-/// Measures the calls on both servers, and prints the figures. `other` names the second server.
+/// Measures `calls` on both servers and prints a table of the results. `other` is the name of the second server.
 pub(crate) fn table(calls: &[Call], servers: &[Server; 2], other: &str) {
     servers.iter().for_each(|server| guard(&server.addresses));
     let (members, other) = (servers[0].addresses.len(), format!("the same of {other}"));
@@ -189,7 +192,7 @@ fn rows(call: Call, servers: &[Server; 2]) {
         for turn in 0..=TURNS {
             for (server, figures) in servers.iter().zip(&mut turns) {
                 let new = block_on_many(take_turn(call, clients, server));
-                // The first turn opens what has to be opened.
+                // The first round is a warm-up and is not counted.
                 if turn > 0 {
                     figures.push(new);
                 }

@@ -1,9 +1,10 @@
-//! Puts and gets of this server beside the `etcd` in `PATH`, each with its disk, auth and syncs as they come:
-//! `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`, by default one member and three, and all calls.
-//! If the variable `GATEHOUSE_EARLIER` names an earlier build of this server, that build takes etcd's place.
+//! Compares the puts and gets of Gatehouse with those of the `etcd` in `PATH`. Both run on a real disk, with auth
+//! enabled and their default sync behaviour: `cargo bench-real --bench beside_etcd -- [members]…
+//! [put|get|stale|json]…`. By default, all calls are measured on clusters of one and of three members. If the
+//! environment variable `GATEHOUSE_EARLIER` names an earlier build of Gatehouse, that build replaces etcd.
 //!
-//! Both serve the same clients in turns, so that a machine whose speed moves moves for both; the figures are medians over
-//! the turns, and what counts are the ratios.
+//! The same clients alternate between the two servers, so that changes in the machine's speed affect both. The results
+//! are medians over all rounds. Compare the ratios, not the absolute numbers.
 
 #![cfg_attr(
     not(simulated),

@@ -1,4 +1,4 @@
-//! Measures the longest put while a single member compacts a million versions.
+//! Measures the highest put latency while a single member compacts a million key versions.
 
 use crate::client::Client;
 use crate::relay::Link;
@@ -15,7 +15,7 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// A revision at which the first transaction's versions, and few others, are obsolete.
+/// A revision at which the versions written by the first transaction are obsolete, but few others are.
 const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
@@ -26,7 +26,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let cluster = RelayedCluster::start(program, setup);
     let client = cluster.client(cluster.formed().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
-    // The first sync of the store after the bulk load writes what that load has left in memory, however small the compaction is.
+    // The first sync of the store after the bulk load flushes everything that the load left in memory, however small
+    // the compaction is. A small compaction triggers that sync here, so that it is reported separately.
     let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
     let (longest, duration) = compact(&cluster, revision).await;
@@ -38,7 +39,7 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     ))
 }
 
-/// Returns the longest put during a physical compaction, and the duration of that compaction.
+/// Runs a physical compaction. Returns the highest put latency during the compaction, and the compaction's duration.
 async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration) {
     let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
     let (start, physical) = (Instant::now(), true);

@@ -1,4 +1,5 @@
-//! Renews 600 leases of 5 s over one keep-alive stream, as the Go client does, with members 10 ms apart.
+//! Renews 600 leases with a TTL of 5 s over one keep-alive stream, as the Go client does. The round trip between
+//! members takes 10 ms.
 
 use crate::relay::Link;
 use crate::relayed_cluster::{RelayedCluster, Setup};
@@ -13,7 +14,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 const LEASES: usize = 600;
 const TTL_S: i64 = 5;
 
-/// More than two lifetimes.
+/// Duration of the measurement: more than twice the TTL.
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
@@ -25,7 +26,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     Some(format!("leader: {at_leader}; follower: {at_follower}"))
 }
 
-/// Keeps one renewal of every lease in flight.
+/// Keeps one renewal of every lease in flight at `member`. Returns the renewal rate and the number of expired leases,
+/// as text.
 async fn renew(cluster: &RelayedCluster, member: usize) -> String {
     let client = cluster.client(member);
     let grant = pb::LeaseGrantRequest { ttl: TTL_S, id: 0 };

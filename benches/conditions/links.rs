@@ -1,4 +1,4 @@
-//! Measures clusters on narrow and on long links.
+//! Measures clusters on links with low bandwidth or high latency.
 
 use crate::relay::Link;
 use crate::relayed_cluster::{RelayedCluster, Setup};
@@ -6,13 +6,13 @@ use futures_util::future::join_all;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Clients that write at the same time in [`throughput`], and the size of their values.
+/// Number of concurrent writers in [`throughput`].
 const WRITERS: usize = 64;
 const VALUE_BYTES: usize = 256 << 10;
 
 const DURATION: Duration = Duration::from_secs(8);
 
-/// One put of 1 MB at the leader, over links of 2 Mbit/s.
+/// Measures the latency of one 1 MB put at the leader, over links of 2 Mbit/s.
 pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
     let link = Link {
         bits_per_second: Some(2_000_000),
@@ -33,7 +33,8 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
     })
 }
 
-/// Time from the start of three members with TLS, 600 ms apart, until each has served a linearizable read.
+/// Measures the time from the start of three members until each has served a linearizable read. The peers use TLS, and
+/// their round trip takes 600 ms.
 pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
     let setup = Setup {
         election_ms: 5_000,
@@ -45,7 +46,8 @@ pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
     Some(format!("{:.1} s", start.elapsed().as_secs_f64()))
 }
 
-/// Bytes of values written in a second at the leader, with members 100 ms apart.
+/// Measures the write throughput at the leader, in MB of values per second. The round trip between members takes 100
+/// ms.
 pub(crate) async fn throughput(program: fn() -> Command) -> Option<String> {
     let setup = Setup {
         election_ms: 5_000,

@@ -1,6 +1,5 @@
-//! Slow links and large compactions, in this server and in the `etcd` on the path:
-//! `cargo bench-real --bench conditions -- [leases] [large-put] [forming] [throughput] [compaction]`.
-//! `docs/performance.md` has the figures.
+//! Measures Gatehouse and the `etcd` in `PATH` on slow links and during large compactions: `cargo bench-real --bench
+//! conditions -- [leases] [large-put] [forming] [throughput] [compaction]`. The results are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),

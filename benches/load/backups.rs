@@ -1,5 +1,6 @@
-//! A snapshot of a large store, while others write: they must hardly notice, and the member must not hold what it sends. Then a new
-//! member's data made from it, beside `etcdctl snapshot restore`.
+//! Saves a snapshot of a large store while clients write. Write latency must barely rise, and the member must not
+//! buffer the snapshot in memory. Then restores the snapshot and compares the duration with that of `etcdctl snapshot
+//! restore`.
 
 use crate::catch_up::{CALM, fill, waits};
 use crate::harness::{Cluster, Member, free_port, gatehouse, run_to_end};
@@ -10,29 +11,29 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A gigabyte of values.
+/// Number of keys. Their values add up to one gigabyte.
 const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 10_000;
 
-/// A file system in memory.
+/// Path of an in-memory file system.
 const MEMORY: &str = "/dev/shm";
 
-/// Most that the slowest writes of a hundred may wait, times what they waited before.
+/// Maximum p99 write latency during the snapshot, as a multiple of the p99 before it.
 const SLOWER_MAX: f64 = 2.0;
 
-/// Most memory that the snapshot may cost the member, megabytes.
+/// Maximum growth of the member's memory during the snapshot, in megabytes.
 const MEMORY_MAX: f64 = 100.0;
 
-/// Snapshots taken; the median counts.
+/// Number of snapshots to take. The median is reported.
 const ROUNDS: usize = 3;
 
-/// What one snapshot costs.
+/// Measurements of one snapshot.
 struct Cost {
-    /// Seconds that it takes.
+    /// Duration of the snapshot, in seconds.
     took: f64,
-    /// How long the slowest writes of a hundred wait before it, and meanwhile, seconds.
+    /// The p99 write latency before and during the snapshot, in seconds.
     waits: [f64; 2],
-    /// Of the member's memory, megabytes.
+    /// Peak growth of the member's memory, in megabytes.
     memory: f64,
 }
 
@@ -40,7 +41,7 @@ pub(crate) fn are_unnoticed() -> bool {
     let cluster = Cluster::start(1, &["--quota-backend-bytes=-1"]);
     let member = &cluster.members[0];
     block_on(fill(member, KEYS, VALUE_BYTES));
-    // Whoever makes a backup does it on another machine: neither this member's disk nor its processors are busy with that.
+    // A backup is normally saved on another machine, so saving it should use neither the member's disk nor its CPUs.
     let elsewhere = TempDir::new_in(MEMORY).or_else(|_| TempDir::new());
     let elsewhere = elsewhere.unwrap();
     let file = elsewhere.path().join("snapshot.db");
@@ -103,7 +104,8 @@ fn megabytes(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// How long this program and etcd's take to make a member's data from `file`, seconds: the better of two times, in turns.
+/// Returns the seconds that Gatehouse and etcdctl each take to restore a data directory from `file`. The two alternate,
+/// and the better of two runs counts.
 fn restores(directory: &Path, file: &Path) -> [f64; 2] {
     let mut best = [f64::INFINITY; 2];
     for round in 0..2 {

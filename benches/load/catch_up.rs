@@ -1,4 +1,5 @@
-//! A member that was away for long: it gets the state as a snapshot while the others serve, who must hardly notice.
+//! A member that lags far behind catches up by snapshot while the other members serve clients. Write latency must
+//! barely rise.
 
 use crate::client::Client;
 use crate::harness::{Cluster, Member, eventually};
@@ -8,29 +9,29 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Entries that the member has missed.
+/// Number of entries that the lagging member has missed.
 const BEHIND: u64 = 100_000;
 
-/// Bytes of each value.
 const VALUE_BYTES: usize = 2_000;
 
-/// Clients that write what it misses, and those that are measured.
+/// Number of clients that write the missed entries.
 const WRITERS: u64 = 50;
+/// Number of clients whose latency is measured.
 const CLIENTS: usize = 8;
 
-/// Pause of a measured client between two writes: the machine is to have some time left.
+/// Pause between two writes of a measured client, so that the machine is not saturated.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// For how long waits are measured before the member comes back.
+/// Duration of the baseline latency measurement, taken before the member restarts.
 pub(crate) const CALM: Duration = Duration::from_secs(10);
 
-/// Entries that a member may lack and still have caught up: others write all the time.
+/// Maximum lag, in entries, at which a member counts as caught up. It is not zero because clients keep writing.
 const NEAR: u64 = 1_000;
 
-/// Most memory that the member may take, times the size of the snapshot.
+/// Maximum peak memory of the lagging member, as a multiple of the snapshot size.
 const MEMORY_MAX: f64 = 2.0;
 
-/// Most that the slowest writes of a hundred may wait, times what they waited before.
+/// Maximum p99 write latency during the catch-up, as a multiple of the baseline p99.
 const SLOWER_MAX: f64 = 5.0;
 
 pub(crate) fn is_unnoticed() -> bool {
@@ -80,7 +81,7 @@ pub(crate) fn is_unnoticed() -> bool {
     keeps_below("times the wait of before", during / before, SLOWER_MAX) && small
 }
 
-/// Two of the members.
+/// Borrows two different members, the first one mutably.
 fn pick(members: &mut [Member], first: usize, second: usize) -> (&mut Member, &Member) {
     let [first, second] = members.get_disjoint_mut([first, second]).unwrap();
     (first, second)
@@ -91,7 +92,7 @@ async fn status(member: &Member) -> Result<pb::StatusResponse, tonic::Status> {
     client.status(pb::StatusRequest {}).await
 }
 
-/// Which member says that it leads.
+/// Returns the position of the member that reports itself as leader.
 fn leader(cluster: &Cluster) -> Option<usize> {
     let leads = |member: &Member| {
         let status = block_on(status(member));
@@ -100,7 +101,7 @@ fn leader(cluster: &Cluster) -> Option<usize> {
     cluster.members.iter().position(leads)
 }
 
-/// Writes as many keys with values of `bytes`.
+/// Writes `keys` keys, each with a value of `bytes` bytes.
 pub(crate) async fn fill(leader: &Member, keys: u64, bytes: usize) {
     let address = leader.address();
     let writers = (0..WRITERS).map(|writer| {
@@ -118,7 +119,7 @@ pub(crate) async fn fill(leader: &Member, keys: u64, bytes: usize) {
     }
 }
 
-/// How long the slowest write of a hundred waits while `what` happens, seconds.
+/// Returns the p99 latency of writes at `leader` while the given action runs, in seconds.
 pub(crate) fn waits(leader: &Member, what: impl FnOnce(&Member)) -> f64 {
     let over = Arc::new(AtomicBool::new(false));
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -1,4 +1,4 @@
-//! An administrator's script that gives a user many ranges.
+//! Measures how long it takes to grant many ranges to one user, as an administrator's script would.
 
 use crate::block_on;
 use crate::client::Client;
@@ -9,7 +9,7 @@ use std::time::Instant;
 
 const RANGES: usize = 10_000;
 
-/// Calls under way at the same time.
+/// Number of concurrent grant calls.
 pub(crate) const PARALLEL: usize = 8;
 
 const SECONDS_MAX: f64 = 5.0;
@@ -41,7 +41,8 @@ pub(crate) fn are_fast() -> bool {
     seconds <= SECONDS_MAX
 }
 
-/// Auth on, with `alice` who holds a role without permissions; gives root's client.
+/// Creates `root`, and `alice` with a role that has no permissions, then enables auth. Returns a client logged in as
+/// root.
 pub(crate) async fn guard(address: &str) -> Client {
     let anyone = Client::anonymous(address);
     for (name, role) in [("root", "root"), ("alice", "tenants")] {
@@ -61,7 +62,7 @@ pub(crate) async fn guard(address: &str) -> Client {
     anyone.logged_in("root", "rootpw").await
 }
 
-/// Grants every eighth range.
+/// Grants every `PARALLEL`-th range, starting with range number `first`.
 async fn grant(root: Client, first: usize) {
     for at in (first..RANGES).step_by(PARALLEL) {
         let (key, range_end) = range(at);

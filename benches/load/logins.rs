@@ -1,5 +1,5 @@
-//! Clients that log in as fast as they can, and one that puts meanwhile. A password takes a core for a while, so there are
-//! bounds to both: logins should use all cores, and the put should not notice.
+//! Clients log in as fast as they can while one other client puts. A password comparison occupies a core for a while,
+//! so there are two targets: logins must use all cores, and put latency must barely rise.
 
 use crate::client::Client;
 use crate::harness::Cluster;
@@ -8,20 +8,19 @@ use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 16;
 
-/// What a password costs, as in etcd.
+/// The bcrypt cost, equal to etcd's default.
 const BCRYPT_COST: u32 = 10;
 
-/// For how long each part is measured: long enough for a hundredth of the puts to be more than a few.
+/// Duration of each phase: long enough that the slowest 1 % of the puts are more than a few samples.
 const TIME: Duration = Duration::from_secs(30);
 
-/// What the putting client waits between two puts. One that never rests takes a core for itself, which logins cannot use
-/// then.
+/// Pause between two puts. Without a pause, the client would occupy a core that logins then cannot use.
 const REST: Duration = Duration::from_millis(10);
 
-/// Logins a second, of what all cores could compare if they did nothing else.
+/// Minimum login rate, as a fraction of the rate at which all cores together can compare passwords.
 const SHARE_MIN: f64 = 0.9;
 
-/// How much longer the slowest hundredth of the puts may take while others log in.
+/// Maximum p99 put latency during the logins, as a multiple of the p99 without logins.
 const P99_RATIO_MAX: f64 = 3.0;
 
 pub(crate) fn are_enough() -> bool {
@@ -42,7 +41,7 @@ pub(crate) fn are_enough() -> bool {
         }
         (idle, busy, rate)
     });
-    // The machine may have become slower or faster meanwhile.
+    // Measure again and average, because the machine's speed may have changed in the meantime.
     let one = f64::midpoint(before, seconds_of_a_comparison());
     let cores = std::thread::available_parallelism().unwrap().get();
     #[expect(clippy::cast_precision_loss, reason = "small numbers")]
@@ -71,7 +70,7 @@ pub(crate) fn are_enough() -> bool {
     enough && ratio <= P99_RATIO_MAX
 }
 
-/// What one core takes to compare a password, undisturbed.
+/// Returns the median time of one bcrypt password comparison on an idle core, in seconds.
 fn seconds_of_a_comparison() -> f64 {
     let hash = bcrypt::hash("rootpw", BCRYPT_COST).unwrap();
     let mut times: Vec<Duration> = (0..20)
@@ -85,7 +84,7 @@ fn seconds_of_a_comparison() -> f64 {
     times[times.len() / 2].as_secs_f64()
 }
 
-/// Logs in until the time is over; gives how often a second.
+/// Logs in repeatedly for `TIME`. Returns the logins per second.
 async fn log_in(client: Client) -> f64 {
     let (start, mut logins) = (Instant::now(), 0.0);
     while start.elapsed() < TIME {
@@ -95,8 +94,8 @@ async fn log_in(client: Client) -> f64 {
     logins / start.elapsed().as_secs_f64()
 }
 
-/// Puts, with a rest after each, until the time is over. On a thread of its own, as in another process: what it measures is the
-/// server, and not how the threads of the clients take turns.
+/// Puts for `TIME`, with a pause after each put, and returns the p99 latency. Runs on its own thread, as a separate
+/// process would, so that the result reflects the server and not the scheduling of the login clients.
 fn p99_of_puts(address: &str, token: &str) -> Duration {
     let puts = async || {
         let client = Client::anonymous(address).presenting("token", token);

@@ -1,5 +1,5 @@
-//! Members over real sockets, with as many clients as they may have to serve: `cargo bench-real --bench load`. Prints what it
-//! measured and fails where that is not enough. A word chooses some of it: `cargo bench-real --bench load -- watchers`.
+//! Load tests of members on real sockets: `cargo bench-real --bench load`. Prints the measurements and fails if one
+//! misses its target. Arguments select benchmarks by name: `cargo bench-real --bench load -- watchers`.
 
 #![cfg_attr(
     not(simulated),
@@ -19,38 +19,38 @@ mod client;
 #[path = "../../tests/it/harness.rs"]
 mod harness;
 
-/// Snapshots of a large store.
+/// Saving and restoring a snapshot of a large store.
 #[cfg(not(simulated))]
 mod backups;
-/// A member that was away.
+/// Catch-up of a lagging member by snapshot.
 #[cfg(not(simulated))]
 mod catch_up;
-/// Ranges granted to a user.
+/// Granting many ranges to one user.
 #[cfg(not(simulated))]
 mod grants;
-/// Logins, and the puts that go on meanwhile.
+/// Login throughput, and put latency during the logins.
 #[cfg(not(simulated))]
 mod logins;
-/// What is left of very many logins.
+/// Memory use and put latency after a million logins.
 #[cfg(not(simulated))]
 mod million_logins;
-/// Puts that share syncs.
+/// Put throughput, and the number of puts per sync.
 #[cfg(not(simulated))]
 mod puts;
-/// Counts the server's syncs, and makes them slow.
+/// Helper that counts and delays the server's syncs.
 #[cfg(not(simulated))]
 mod syncs;
-/// Watches of one key.
+/// Many watches on one key.
 #[cfg(not(simulated))]
 mod watchers;
 
 use std::process::ExitCode;
 
-/// Measured only where it is asked for, since it takes half an hour.
+/// Name of the benchmark that runs only if it is selected explicitly, because it takes half an hour.
 #[cfg(not(simulated))]
 const LONG: &str = "million-logins";
 
-/// Measures, and says whether it is enough.
+/// A function that runs one benchmark and returns whether it met its targets.
 #[cfg(not(simulated))]
 type Measure = fn() -> bool;
 
@@ -87,7 +87,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs `story` on every core.
+/// Runs a future to completion on a multi-threaded runtime.
 #[cfg(not(simulated))]
 fn block_on<T>(story: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -96,7 +96,7 @@ fn block_on<T>(story: impl Future<Output = T>) -> T {
     runtime.unwrap().block_on(story)
 }
 
-/// Prints a figure beside its bound, and whether it keeps it.
+/// Prints a measurement with its lower bound, and returns whether the measurement reaches the bound.
 #[cfg(not(simulated))]
 fn holds(what: &str, figure: f64, least: f64) -> bool {
     let keeps = figure >= least;
@@ -105,7 +105,7 @@ fn holds(what: &str, figure: f64, least: f64) -> bool {
     keeps
 }
 
-/// Prints a figure beside its bound, and whether it stays below.
+/// Prints a measurement with its upper bound, and returns whether the measurement is below the bound.
 #[cfg(not(simulated))]
 fn keeps_below(what: &str, figure: f64, most: f64) -> bool {
     let keeps = figure < most;

@@ -1,5 +1,5 @@
-//! A million logins at one member. Each makes a token, an entry and a hash, and none of them may stay for good: the member's
-//! memory stays within its bounds, and writes take no longer after them than before.
+//! Performs a million logins at one member. Each login creates a token, a log entry and a hash, none of which may be
+//! kept forever: the member's memory must stay bounded, and writes must be no slower afterwards.
 
 use crate::client::Client;
 use crate::harness::{Cluster, Member};
@@ -9,25 +9,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Logins between two looks at the memory; there are ten such parts.
+/// Number of logins between two memory measurements. There are ten such batches.
 const TENTH: usize = 100_000;
 
-/// Logins before the first look.
+/// Number of logins before the first memory measurement.
 const WARM_UP: usize = 5_000;
 
-/// Connections that log in as fast as they are answered.
+/// Number of connections. Each sends its next login as soon as the previous one returns.
 const CONNECTIONS: usize = 64;
 
-/// Who logs in over them: each comes to have as many tokens as a user may, and together they stay below what all may.
+/// Number of users that log in. Each user reaches the per-user token limit, and together they stay below the global
+/// limit.
 const USERS: usize = 16;
 
-/// Pause of the client that puts: it is to feel the others, not to hold them up.
+/// Pause between two puts, so that the putting client observes the load without adding much to it.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How much memory the member may take beyond what it took after [`WARM_UP`], MiB.
+/// Maximum growth of the member's memory after the [`WARM_UP`] logins, in MiB.
 const GROWTH_MAX: f64 = 256.0;
 
-/// How much longer than at first the slowest hundredth of the puts may take at last.
+/// Maximum p99 put latency in the last batch, as a multiple of the p99 in the first batch.
 const SLOWER_MAX: f64 = 2.0;
 
 pub(crate) fn are_forgotten() -> bool {
@@ -67,7 +68,7 @@ fn mebibytes(member: &Member) -> f64 {
     member.memory_bytes("VmRSS") as f64 / f64::from(1 << 20)
 }
 
-/// Creates the users, and connections that each belong to one of them.
+/// Creates the users. Returns the connections, each with the name of the user who logs in on it.
 async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
     let name = |number| format!("user{number}");
     for number in 0..USERS {
@@ -82,7 +83,7 @@ async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
     (0..CONNECTIONS).map(connection).collect()
 }
 
-/// Logs in so many times, over all connections together.
+/// Performs `times` logins in total, spread evenly over the connections.
 async fn log_in(connections: &[(String, Client)], times: usize) {
     let each = connections.iter().cloned().map(|(name, client)| {
         tokio::spawn(async move {
@@ -96,7 +97,7 @@ async fn log_in(connections: &[(String, Client)], times: usize) {
     }
 }
 
-/// The p99 of somebody's puts while `others` are at work, seconds.
+/// Returns the p99 latency of `client`'s puts while the given future runs, in seconds.
 async fn meanwhile(client: Client, others: impl Future<Output = ()>) -> f64 {
     let over = Arc::new(AtomicBool::new(false));
     let is_over = Arc::clone(&over);

@@ -1,5 +1,5 @@
-//! Clients that put as fast as they are answered. What waits for the disk at the same time shares a sync, so that many clients
-//! get much more done than one.
+//! Measures put throughput with closed-loop clients. Puts that wait for the disk at the same time share one sync (group
+//! commit), so many clients achieve a much higher rate than one.
 
 use crate::client::Client;
 use crate::syncs::Counted;
@@ -8,24 +8,25 @@ use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 64;
 
-/// As many as make the grants that `grants.rs` measures: what the two get done differs by what a grant costs beyond a put.
+/// The same number of clients as in `grants.rs`, so that the difference between the two rates shows the extra cost of a
+/// grant over a put.
 const FEW: usize = crate::grants::PARALLEL;
 
-/// For how long each number of clients puts.
+/// Duration of the measurement for each number of clients.
 const TIME: Duration = Duration::from_secs(5);
 
-/// What a sync takes on a disk that is slow.
+/// Delay added to each sync to imitate a slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(5);
 
-/// Puts that must share a sync under [`CLIENTS`] clients.
+/// Minimum number of puts per sync with [`CLIENTS`] clients.
 const PUTS_PER_SYNC_MIN: f64 = 16.0;
 
-/// How much more than one client so many must get done on a slow disk.
+/// Minimum put rate of `CLIENTS` clients on a slow disk, as a multiple of the rate of one client.
 const SPEEDUP_MIN: f64 = 8.0;
 
-/// What clients got done.
+/// Result of one throughput measurement.
 struct Work {
-    /// Puts a second.
+    /// Puts per second.
     rate: f64,
     puts_per_sync: f64,
 }
@@ -71,7 +72,7 @@ fn work(member: &Counted, clients: usize) -> Work {
     }
 }
 
-/// Puts until the time is over; gives how often.
+/// Puts repeatedly for `TIME`. Returns the number of puts.
 async fn put(client: Client, at: usize) -> u64 {
     let (start, key) = (Instant::now(), format!("client/{at}"));
     let mut puts = 0;

@@ -1,5 +1,5 @@
-// Preloaded into the server: counts what makes files durable, and makes each of these calls take longer. So the figures hold
-// for whatever way the server goes to its disk, and the server knows nothing of it.
+// A library that is preloaded into the server to count and delay every fsync and fdatasync call. Intercepting these
+// calls makes the figures independent of how the server writes to disk, and needs no support in the server.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdatomic.h>

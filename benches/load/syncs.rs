@@ -1,5 +1,5 @@
-//! A member whose syncs are counted and take as long as the measurement says, through `syncs.c`, which is compiled here with the
-//! compiler that Rust links with.
+//! Runs a member whose syncs are counted and delayed. This is done by preloading `syncs.c`, which is compiled here with
+//! the C compiler that Rust uses for linking.
 
 use crate::harness::Cluster;
 use std::fs;
@@ -7,13 +7,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// A member that runs.
+/// A running member whose syncs are counted.
 pub(crate) struct Counted {
     pub(crate) cluster: Cluster,
 }
 
 impl Counted {
-    /// Starts a member alone. Each of its syncs takes `delay` longer than the disk needs.
+    /// Starts a single-member cluster in which `delay` is added to each sync.
     pub(crate) fn start(delay: Duration) -> Counted {
         let mut cluster = Cluster::prepare(1, &[]);
         let library = cluster.directory().join("syncs.so");
@@ -37,7 +37,7 @@ impl Counted {
         Counted { cluster }
     }
 
-    /// Syncs so far.
+    /// Returns the number of syncs so far.
     pub(crate) fn syncs(&self) -> u64 {
         let count = fs::read(self.cluster.directory().join("syncs")).unwrap();
         u64::from_le_bytes(count.try_into().unwrap())

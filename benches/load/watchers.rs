@@ -1,4 +1,4 @@
-//! Many watches of one key, each with a stream of its own: every one must hear of every change.
+//! Opens many watches on one key, each on its own stream. Every watch must receive every change.
 
 use crate::block_on;
 use crate::client::Client;
@@ -13,7 +13,6 @@ use tonic::Streaming;
 
 const WATCHERS: usize = 1000;
 
-/// Watchers that share a connection.
 const WATCHERS_PER_CONNECTION: usize = 50;
 
 const CHANGES: usize = 100;
@@ -67,7 +66,7 @@ async fn open(channel: &Channel) -> Streaming<pb::WatchResponse> {
     answers
 }
 
-/// Whether the watch tells every change, once and in order.
+/// Returns whether the watch delivers every change exactly once and in order.
 async fn hear(mut watch: Streaming<pb::WatchResponse>) -> bool {
     let mut expected = 0..CHANGES;
     while !expected.is_empty() {

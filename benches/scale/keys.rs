@@ -1,18 +1,19 @@
-//! Up to a million keys of 64 bytes with small values: what it costs to read some of them, to count all, and to know them.
+//! Measures stores of up to a million 64-byte keys with small values: the latency of reading a page and of counting all
+//! keys, and the memory use.
 
 use crate::server::Server;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Instant;
 
-/// Keys of the store, one after the other.
+/// Store sizes to measure, in keys. One store grows through these sizes.
 const SIZES: [usize; 3] = [20_000, 200_000, 1_000_000];
 
 const VALUE_BYTES: usize = 8;
 
-/// Keys of a page.
+/// Number of keys per page.
 const PAGE: i64 = 500;
 
-/// How often each is asked; the median counts.
+/// Number of times that each request is sent. The median latency is reported.
 const TIMES: usize = 31;
 
 pub(crate) fn measure() {
@@ -43,7 +44,8 @@ pub(crate) fn measure() {
     }
 }
 
-/// Milliseconds of a page, of one at an older revision, and of a count of everything.
+/// Returns the median latencies, in milliseconds, of reading a page, reading a page at an older revision, and counting
+/// all keys.
 async fn reads(server: &Server) -> [f64; 3] {
     let client = server.client();
     let all = pb::RangeRequest {

@@ -1,6 +1,6 @@
-//! Large stores in this server and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale -- [keys] [values]
-//! [watches] [upgrade]`.
-//! Prints what each takes; `docs/performance.md` has the figures.
+//! Measures large stores in Gatehouse and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale
+//! -- [keys] [values] [watches] [upgrade]`. Prints the time, memory and disk space that each server needs. The results
+//! are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),
@@ -23,19 +23,19 @@ mod etcd;
 #[path = "../../tests/it/harness.rs"]
 #[expect(dead_code, reason = "the stories need more of it")]
 mod harness;
-/// Very many keys: pages, counts, memory.
+/// Paged reads, counts and memory use with many keys.
 #[cfg(not(simulated))]
 mod keys;
-/// The two servers, as this program needs them.
+/// A common interface to Gatehouse and etcd.
 #[cfg(not(simulated))]
 mod server;
-/// Stores of an earlier build.
+/// Start-up time on a store written by an earlier build.
 #[cfg(not(simulated))]
 mod upgrade;
-/// Large values: speed, disk, restarts.
+/// Write rate, disk use and restart time with large values.
 #[cfg(not(simulated))]
 mod values;
-/// Very many watches.
+/// Cost of a large number of watches.
 #[cfg(not(simulated))]
 mod watches;
 

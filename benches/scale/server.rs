@@ -1,4 +1,4 @@
-//! One member of either kind, with a store on the disk.
+//! A single Gatehouse or etcd member with its store on disk.
 
 use crate::client::Client;
 use crate::etcd::{Etcd, Version};
@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Clients that fill a store.
+/// Number of concurrent clients that fill a store.
 const WRITERS: usize = 8;
 
-/// Puts of a transaction.
 const TOGETHER: usize = 100;
 
 pub(crate) enum Server {
@@ -20,7 +19,7 @@ pub(crate) enum Server {
 }
 
 impl Server {
-    /// Both, or this project's alone where there is no etcd.
+    /// Starts Gatehouse, and also etcd if it is installed.
     pub(crate) fn start_both() -> Vec<Server> {
         let mut both = vec![Server::Gatehouse(Cluster::start(
             1,
@@ -52,7 +51,7 @@ impl Server {
         Client::anonymous(&self.address())
     }
 
-    /// Ends it in order and starts it again. Gives how long it takes until it answers, and what that comes from.
+    /// Shuts the server down gracefully and starts it again. Returns the time from the start until it serves a read.
     pub(crate) fn restart(&mut self) -> Duration {
         let start = match self {
             Server::Gatehouse(cluster) => {
@@ -69,7 +68,7 @@ impl Server {
         start.elapsed()
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the server's resident memory, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let process = match self {
             Server::Gatehouse(cluster) => cluster.members[0].process(),
@@ -78,7 +77,7 @@ impl Server {
         crate::harness::memory_bytes(process, "VmRSS")
     }
 
-    /// Bytes that its data takes on the disk.
+    /// Returns the disk space that the data directory uses, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
         match self {
             Server::Gatehouse(cluster) => taken(&cluster.members[0].data_dir),
@@ -86,7 +85,7 @@ impl Server {
         }
     }
 
-    /// Puts the keys with these numbers, each with a value of `bytes`. Gives how long it takes.
+    /// Puts one key for each of `numbers`, with a value of `bytes` bytes. Returns the elapsed time.
     pub(crate) async fn fill(&self, numbers: std::ops::Range<usize>, bytes: usize) -> Duration {
         let start = Instant::now();
         let mut writing = JoinSet::new();
@@ -111,7 +110,7 @@ impl Server {
     }
 }
 
-/// A key of 64 bytes. Numbers that follow each other do not lie side by side.
+/// Returns the 64-byte key for `number`. Consecutive numbers are scattered over the key space.
 pub(crate) fn key(number: usize) -> String {
     let place = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     format!("registry/pods/{place:020}/{number:029}")
@@ -128,7 +127,8 @@ fn put(number: usize, value: bytes::Bytes) -> pb::RequestOp {
     }
 }
 
-/// Bytes of disk that everything below a directory takes: files have holes.
+/// Returns the disk space allocated to all files below `directory`, in bytes. Counts blocks, because files may be
+/// sparse.
 fn taken(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt as _;
     let mut bytes = 0;

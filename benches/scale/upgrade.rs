@@ -1,5 +1,5 @@
-//! A store that an earlier build has filled: how long that build takes to start with it, and how long this one. The variable
-//! `GATEHOUSE_EARLIER` names the earlier program.
+//! Fills a store with an earlier build, then compares the start-up time of that build and of this one on the store. The
+//! environment variable `GATEHOUSE_EARLIER` names the earlier executable.
 
 use crate::client::block_on;
 use crate::harness::{Cluster, Member, eventually};
@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::process::Command;
 use std::time::Instant;
 
-/// Keys, and the bytes of each value.
+/// Stores to measure, as (number of keys, bytes per value).
 const STORES: [(usize, usize); 2] = [(1_000_000, 8), (200_000, 2 << 10)];
 
 pub(crate) fn measure() {
@@ -46,7 +46,7 @@ fn member(server: &mut Server) -> &mut Member {
     }
 }
 
-/// Starts the member with another program, and gives the seconds until it answers.
+/// Starts the member with the executable `program`. Returns the seconds until it serves a read.
 fn start(server: &mut Server, program: &OsStr) -> f64 {
     let mut command = Command::new(program);
     command.args(member(server).command().get_args());
@@ -56,10 +56,10 @@ fn start(server: &mut Server, program: &OsStr) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
-/// How many pairs there are, and a hash of them all.
+/// Returns the number of key-value pairs and a hash over all of them.
 async fn content(server: &Server) -> (usize, u64) {
     let (client, mut count, mut hasher) = (server.client(), 0, DefaultHasher::new());
-    // By the first four digits of their places, so that each answer is small.
+    // Read one four-digit key prefix at a time, to keep each response small.
     for place in 0..2_000 {
         let [key, range_end] =
             [place, place + 1].map(|place| format!("registry/pods/{place:04}").into());

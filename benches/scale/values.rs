@@ -1,14 +1,14 @@
-//! Values of 2 KiB, 100 in a transaction: how fast they come in, what they take on the disk, and how long a start takes.
+//! Writes 2 KiB values, 100 per transaction, and measures the write rate, the disk use and the restart time.
 
 use crate::server::Server;
 use std::time::Duration;
 
-/// Keys of the store, one after the other: the last is a gigabyte.
+/// Store sizes to measure, in keys. One store grows through these sizes, up to a gigabyte.
 const SIZES: [usize; 2] = [200_000, 500_000];
 
 const VALUE_BYTES: usize = 2 << 10;
 
-/// When the disk is looked at: behind the work that a server has put off.
+/// Wait before the disk use is measured, so that the server can finish deferred work.
 const LATER: Duration = Duration::from_secs(10);
 
 pub(crate) fn measure() {

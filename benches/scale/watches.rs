@@ -1,4 +1,5 @@
-//! Watches: how many events a second their clients get, and how long after the put began.
+//! Measures watches: the events delivered per second, and the delay from the start of a put to the delivery of its
+//! event.
 
 use crate::client::Client;
 use crate::server::Server;
@@ -11,15 +12,14 @@ use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tonic::Streaming;
 
-/// Streams that share a connection.
 const STREAMS_PER_CONNECTION: usize = 50;
 
-/// Who watches what, and what is put.
+/// One workload: the number of watches, their keys, and the number of puts.
 struct Case {
     name: &'static str,
     streams: usize,
     watches_per_stream: usize,
-    /// Whether each watch has a key of its own, or all have one.
+    /// Whether each watch has its own key. Otherwise all watches share one key.
     own_keys: bool,
     writers: usize,
     puts: usize,
@@ -66,7 +66,7 @@ pub(crate) fn measure() {
     }
 }
 
-/// Events a second, and how long each took.
+/// Runs one workload. Returns the events per second and the delay of each event.
 async fn run(case: &'static Case, server: &Server) -> (f64, Vec<Duration>) {
     let start = Instant::now();
     let mut streams = Vec::new();
@@ -122,7 +122,7 @@ async fn open(case: &Case, stream: usize, channel: &Channel) -> Streaming<pb::Wa
     answers
 }
 
-/// Puts the keys in turns; each value says when its put began.
+/// Puts the watched keys round-robin. Each value is the time at which its put began, in microseconds since `start`.
 async fn write(client: Client, case: &'static Case, writer: usize, start: Instant) {
     let watches = case.streams * case.watches_per_stream;
     for number in (writer..case.puts).step_by(case.writers) {

@@ -1,5 +1,5 @@
-# Searches for failures in eight pods. Each takes its share of the seeds, and all of them leave their results on one volume, which must
-# allow many writers. `gatehouse-sim` is to be an image that has this program.
+# Runs the fuzzer in eight pods. Each pod runs one shard of the seeds. All pods write their results to one volume, which
+# must allow multiple writers. The image `gatehouse-sim` must contain the `gatehouse-sim` binary.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -8,7 +8,7 @@ spec:
   completionMode: Indexed
   completions: 8
   parallelism: 8
-  # A pod that fails has found something, and would find it again.
+  # Do not retry: a pod fails when it finds a bug, and a retry would find the same bug.
   backoffLimitPerIndex: 0
   maxFailedIndexes: 8
   template:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Searches for failures on eight nodes of a Slurm cluster. Each task takes its share of the seeds, and all of them leave their results
-# in one folder, which every node must see.
+# Runs the fuzzer on eight nodes of a Slurm cluster. Each task runs one shard of the seeds. All tasks write their
+# results to one directory, which must be shared by all nodes.
 #SBATCH --job-name=gatehouse-fuzz
 #SBATCH --array=1-8
 #SBATCH --cpus-per-task=2

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line arguments of `gatehouse-live`.
 
 use crate::failure::Failure;
 use crate::faults::{Commands, KINDS};
@@ -13,21 +13,22 @@ use std::time::Duration;
 const EXIT_CODES: &str = "Exit codes: 0 no violation; 1 safety violation; 2 usage, bad input or a cluster that cannot be \
                           used; 3 no progress; 5 undecided";
 
-/// Lets clients race on a running cluster of Gatehouse or etcd, and judges every auth decision by what they were told.
+/// Runs concurrent clients against a running Gatehouse or etcd cluster, and checks every auth decision from their
+/// responses.
 ///
-/// Without scenarios it draws plans until the time is over or Ctrl-C ends it with what it has. Everything it writes stands under
-/// keys, users and roles of its own, and is removed. While it runs it switches authentication on, and in some plans off and on
-/// again: give it a cluster that nobody else needs.
+/// Without scenarios, it generates plans until the time limit or Ctrl-C, then reports the results so far. It writes
+/// only keys, users and roles with its own prefix, and removes them afterwards. It enables authentication while it
+/// runs, and some plans disable and re-enable it, so use a dedicated cluster.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-live", version, after_help = EXIT_CODES)]
 pub(crate) struct Args {
-    /// Scenarios of the simulator, by name or by file
+    /// Simulator scenarios to run, by name or file
     scenarios: Vec<PathBuf>,
     /// Members of the cluster, comma-separated
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Credentials of root; if authentication is off, root is added and removed at the end. Prefer the variable: other local
-    /// users can see the command line
+    /// Credentials of root. If authentication is off, root is created for the run and removed at the end. Prefer the
+    /// environment variable, because other local users can see the command line
     #[arg(
         long,
         env = "GATEHOUSE_USER",
@@ -41,10 +42,10 @@ pub(crate) struct Args {
     /// Client certificate
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// Its private key
+    /// Private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
-    /// Time limit; scenarios repeat until it ends. Without it, each runs once
+    /// Time limit in minutes; scenarios repeat until it is reached. Without it, each scenario runs once
     #[arg(long, value_name = "M", value_parser = minutes)]
     pub(crate) minutes: Option<Duration>,
     /// Seed of the first plan; each further plan adds 1
@@ -54,30 +55,31 @@ pub(crate) struct Args {
     /// $ENDPOINT its URL. May be given several times
     #[arg(long, value_name = "FAULT=COMMAND", value_parser = command)]
     on: Vec<(String, String)>,
-    /// End with the first safety violation
+    /// Stop at the first safety violation
     #[arg(long)]
     pub(crate) until_violation: bool,
-    /// Start although the cluster has other users. Leaves them unchanged and authentication on
+    /// Run even if the cluster has other users. Leaves those users unchanged and authentication on
     #[arg(long)]
     pub(crate) beside_others: bool,
-    /// Only remove the keys, users and roles of runs that were killed; the user root and authentication stay as they are
+    /// Only remove the keys, users and roles left by killed runs; the root user and the authentication setting are
+    /// unchanged
     #[arg(long, conflicts_with_all = ["scenarios", "minutes", "beside_others"])]
     pub(crate) clean: bool,
-    /// Directory for the histories of plans that fail, and of the first one
+    /// Directory for the histories of failed plans and of the first plan
     #[arg(long, value_name = "DIR", default_value = "reports/live")]
     pub(crate) report: PathBuf,
-    /// Form of the results on stdout: lines for people, or one JSON object for each plan
+    /// Output format on stdout: human-readable lines, or one JSON object per plan
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: Format,
 }
 
-/// Form of the results.
+/// Output format of the results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable lines.
     #[default]
     Text,
-    /// For programs.
+    /// One JSON object per plan.
     Json,
 }
 
@@ -99,15 +101,15 @@ fn command(text: &str) -> Result<(String, String), String> {
 }
 
 impl Args {
-    /// The scenarios, and the commands for faults.
+    /// Returns the scenario files and the fault commands.
     pub(crate) fn what(&self) -> (&[PathBuf], Commands) {
         (&self.scenarios, Commands(self.on.iter().cloned().collect()))
     }
 
-    /// The cluster that is meant.
+    /// Builds the admin client for the cluster that the flags describe.
     ///
     /// # Errors
-    /// What does not fit.
+    /// Returns [`Failure::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
     pub(crate) fn members(&self) -> Result<Members, Failure> {
         let usage = |text: String| Failure::Usage(text);
         let password = match self.user.split_once(':') {
@@ -115,14 +117,14 @@ impl Args {
             Some((ROOT, _)) | None => {
                 return Err(usage("--user: root:PASSWORD is expected".to_owned()));
             }
-            // The text may be a password.
+            // Do not echo the value: it may be a password.
             Some(_) => return Err(usage("--user: only root may do what plans do".to_owned())),
         };
         let is_secured =
             self.cacert.is_some() || self.endpoints.iter().any(|it| it.starts_with("https://"));
         let mut endpoints = Vec::new();
         for text in &self.endpoints {
-            // As etcdctl takes them.
+            // Like etcdctl, accept endpoints without a scheme.
             let url = match text.contains("://") {
                 true => text.clone(),
                 false if is_secured => format!("https://{text}"),

@@ -1,4 +1,4 @@
-//! One plan on the cluster, from its set-up to its verdict.
+//! Runs one plan on the cluster, from setup to verdict.
 
 use crate::comeback;
 use crate::failure::Failure;
@@ -21,30 +21,30 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// Stack of the thread that judges: its search goes deep.
+/// Stack size of the checker thread, in bytes. The search for an order recurses deeply.
 const JUDGE_STACK: usize = 64 << 20;
 
-/// How often a plan looks whether it is to end.
+/// Interval at which a running plan checks for an interrupt.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// A plan that is over.
+/// Result of running one plan.
 pub(crate) struct Attempt {
     pub(crate) verdict: Verdict,
     pub(crate) calls: u64,
     pub(crate) took: Duration,
     pub(crate) history: History,
-    /// Whether the cluster is in no state for another one.
+    /// Whether a member is down, so that no further plan can run.
     pub(crate) is_last: bool,
 }
 
-/// What a plan itself objects to.
+/// A failure detected while running a plan, as opposed to one that the checker finds in the history.
 struct Objection {
     verdict: Verdict,
-    /// Whether members do not serve any more.
+    /// Whether a member has stopped serving requests.
     is_down: bool,
 }
 
-/// What plans run on.
+/// Runs plans on one cluster.
 pub(crate) struct Ground {
     pub(crate) members: Arc<Members>,
     pub(crate) found: Found,
@@ -53,7 +53,7 @@ pub(crate) struct Ground {
 }
 
 impl Ground {
-    /// Carries out a plan under `names`, and removes what it leaves.
+    /// Runs a plan in the namespace `names`, removes its data from the cluster, and checks its history.
     pub(crate) async fn attempt(
         &self,
         plan: Arc<Plan>,
@@ -73,7 +73,7 @@ impl Ground {
         let ended = self.play(&live).await;
         let notes = live.take();
         let is_last = matches!(&ended, Ok(Some(objection)) if objection.is_down);
-        // What a plan has left is removed whatever else went wrong.
+        // Remove the plan's data even if the run failed.
         let settled = match &ended {
             Ok(_) => Some(members.revisions(base, &names).await),
             Err(_) => None,
@@ -85,7 +85,7 @@ impl Ground {
         let objection = ended?.map(|objection| objection.verdict);
         let mut events = notes.events;
         match settled {
-            // Without what others have written, no answer can be held against another.
+            // Responses cannot be compared with each other without knowing which revisions other clients wrote.
             Some(Err(_)) if is_last => comeback::forget_all(&mut events),
             Some(revisions) => {
                 revisions?.settle(&mut events);
@@ -104,7 +104,7 @@ impl Ground {
         })
     }
 
-    /// Explains why a plan could not be carried out, if the reason is a member that has stopped serving.
+    /// Returns a `Stuck` result if a member has stopped serving, to explain why a plan could not run.
     pub(crate) async fn outage(&self, plan: &Plan, seed: u64) -> Option<Attempt> {
         let member = self.members.all_serve(Duration::ZERO).await.err()?;
         let verdict = self.down(member).verdict;
@@ -117,8 +117,8 @@ impl Ground {
         })
     }
 
-    /// Brings the cluster into the state in which plans begin, and gives its revision. If that fails, authentication is put
-    /// back to how it was found.
+    /// Brings the cluster into the state in which plans start, and returns its revision. On failure, restores the
+    /// original authentication setting.
     async fn prepare(&self, names: &Names) -> Result<i64, Failure> {
         let prepared = async {
             self.members.open(&self.found).await?;
@@ -132,7 +132,7 @@ impl Ground {
         prepared
     }
 
-    /// Removes what a plan has left, or says what is left to the user.
+    /// Removes a plan's data. On failure, tells the user how to clean up manually.
     async fn clean(&self, names: &Names) -> Result<(), Failure> {
         let cleaned = self.members.clean(&self.found, names).await;
         if cleaned.is_err() {
@@ -166,7 +166,7 @@ impl Ground {
         }
     }
 
-    /// Lets the clients race; gives what the plan itself objects to.
+    /// Runs the plan's setup, clients and faults. Returns the failure that the run itself detected, if any.
     async fn play(&self, live: &Arc<Live>) -> Result<Option<Objection>, Failure> {
         let site = || Arc::clone(live) as Arc<dyn Site>;
         let plan = live.plan();
@@ -209,7 +209,7 @@ impl Ground {
         let in_time = in_time.await;
         clients.shutdown().await;
         over.send_replace(true);
-        // A fault that has begun is ended by its own command.
+        // Wait for active faults, so that each one runs its recovery command.
         while let Some(done) = faults.join_next().await {
             done.map_err(|error| Failure::Cluster(error.to_string()))??;
         }
@@ -237,12 +237,12 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Objection {
     }
 }
 
-/// The judge's verdict, on a thread with room for its search.
+/// Runs the checker on a thread with a stack large enough for its search.
 async fn judged(history: History) -> Result<(Verdict, History), Failure> {
     let (tell, told) = tokio::sync::oneshot::channel();
     let judge = move || {
         let verdict = verdict_of(&history);
-        // The receiver waits.
+        // Sending cannot fail while the caller awaits the receiver.
         let _ = tell.send((verdict, history));
     };
     let thread = thread::Builder::new()

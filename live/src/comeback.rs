@@ -1,28 +1,30 @@
-//! A member that has been killed begins with what its disk had kept, which may be older than the plan. Until it has caught up, its own
-//! state is nothing that the plan's calls explain.
+//! Discards local reads from members that are catching up after a restart.
+//!
+//! A killed member restarts from the state on its disk, which may predate the plan. Until the member has caught up, the
+//! plan's calls cannot explain its local state.
 
 use gatehouse_judge::record::{Event, Outcome, What};
 use std::collections::BTreeMap;
 
-/// What the fault that kills a member is called in a history, up to the member's number.
+/// Prefix of the text of a kill fault in a history. The member's number follows it.
 const KILL: &str = "kill n";
 
-/// How often a member has been killed, and how often it had been when it last answered what only the newest state can answer.
+/// Number of times a member has been killed, now and at its last successful linearizable call.
 #[derive(Clone, Copy, Default)]
 struct Lives {
     killed: u32,
     caught_up: u32,
 }
 
-/// A call that is open.
+/// A call that has not returned yet.
 struct Open {
     member: u64,
     is_local: bool,
-    /// The member's when it was asked.
+    /// Kill counts of the member when the call was sent.
     lives: Lives,
 }
 
-/// Takes back what clients were told of the own state of members that had not caught up.
+/// Marks the outcome of a local read as unknown if its member had been killed and had not caught up yet.
 pub(crate) fn forget(events: &mut [Event]) {
     let mut members: BTreeMap<u64, Lives> = BTreeMap::new();
     let mut calls = BTreeMap::new();
@@ -61,7 +63,7 @@ pub(crate) fn forget(events: &mut [Event]) {
     }
 }
 
-/// Takes back everything that clients were told.
+/// Marks the outcome of every call as unknown.
 pub(crate) fn forget_all(events: &mut [Event]) {
     for event in events {
         if let What::Return { outcome, .. } = &mut event.what {

@@ -1,32 +1,32 @@
-//! Why there is no verdict.
+//! Errors that prevent a verdict.
 
 use gatehouse_clients::plan::scenarios::ScenarioError;
 use gatehouse_judge::history_file::HistoryError;
 use std::io;
 use tonic::Status;
 
-/// Why the program ended without a verdict.
+/// An error that ends the program without a verdict.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// What was typed does not fit together.
+    /// The command-line arguments are invalid or cannot be used with this cluster.
     #[error("{0}")]
     Usage(String),
-    /// The cluster did not do what has to be done before or after a plan.
+    /// A cluster operation before or after a plan failed.
     #[error("the cluster: {0}")]
     Cluster(String),
-    /// A scenario that cannot be read.
+    /// A scenario cannot be read.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    /// A history that cannot be kept.
+    /// A history cannot be saved.
     #[error(transparent)]
     History(#[from] HistoryError),
-    /// The results cannot be told.
+    /// An I/O operation failed, such as printing the results.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 impl Failure {
-    /// A call of the administrator's that was not done.
+    /// Returns the error for a failed admin request. `what` describes the request.
     pub(crate) fn refused(what: &str, status: &Status) -> Failure {
         let (code, message) = (status.code(), status.message().escape_debug());
         Failure::Cluster(format!("{what}: {code:?}: {message}"))

@@ -1,4 +1,5 @@
-//! Faults are commands of the user's: what they do to a cluster, only he knows.
+//! Injects faults by running the shell commands given with `--on`. The program does not know what those commands do to
+//! the cluster.
 
 use crate::failure::Failure;
 use crate::members::Members;
@@ -13,32 +14,33 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// What a fault is called that can strike, and what ends it.
+/// Names of the supported faults, each paired with the name of its recovery action.
 pub(crate) const KINDS: [(&str, &str); 3] = [
     ("kill", "restart"),
     ("pause", "resume"),
     ("partition", "heal"),
 ];
 
-/// Longest time before a drawn fault, and how long it lasts, milliseconds.
+/// Range of the delay before a generated fault, in milliseconds.
 const BEGINS_MS: Span = Span {
     low: 0,
     high: 1_000,
 };
+/// Range of the duration of a generated fault, in milliseconds.
 const LASTS_MS: Span = Span {
     low: 200,
     high: 3_000,
 };
 
-/// Share of the drawn plans in which a fault of a kind strikes.
+/// Probability that a generated plan contains a given kind of fault.
 const STRIKES: f64 = 0.5;
 
-/// The commands, by the names of what they do.
+/// Shell commands from `--on`, keyed by the name of the fault or recovery action.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Commands(pub(crate) BTreeMap<String, String>);
 
 impl Commands {
-    /// Faults for a drawn plan.
+    /// Generates the faults of a generated plan, using only kinds that have a command.
     pub(crate) fn draw(&self, seed: u64) -> Vec<Fault> {
         let mut rng = Rng::new(seed, Purpose::Faults);
         let mut faults = Vec::new();
@@ -65,7 +67,8 @@ impl Commands {
         faults
     }
 
-    /// Runs the command that does `what` to a member, and takes it down. Nobody need have given one.
+    /// Records the action `what` in the history and runs its command on `member`. Does nothing if the action has no
+    /// command.
     async fn run(
         &self,
         site: &dyn Site,
@@ -95,7 +98,8 @@ impl Commands {
     }
 }
 
-/// What strikes, whom, and what ends it; none for what no command can do.
+/// Maps a fault to its action, its recovery action and its target members. Returns `None` if no command can perform the
+/// fault.
 fn reading(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chosen)> {
     let one = |list: &Vec<u64>| Chosen::Rotate(list.clone());
     Some(match kind {
@@ -117,7 +121,7 @@ fn reading(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chos
     })
 }
 
-/// Names of the plan's faults for which there is no command.
+/// Returns the names of the plan's faults that have no command.
 pub(crate) fn left_out(faults: &[Fault], commands: &Commands) -> Vec<String> {
     let name = |fault: &Fault| {
         let written = serde_json::to_value(&fault.kind).ok()?;
@@ -132,7 +136,7 @@ pub(crate) fn left_out(faults: &[Fault], commands: &Commands) -> Vec<String> {
     names
 }
 
-/// Strikes a fault at its time, and ends it, whatever has become of the plan by then.
+/// Injects a fault at its scheduled time, then runs its recovery action even if the plan has finished in the meantime.
 pub(crate) async fn strike(
     site: Arc<dyn Site>,
     members: Arc<Members>,

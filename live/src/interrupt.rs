@@ -1,4 +1,5 @@
-//! Ctrl-C, or SIGTERM: the program ends with what it has, and removes what it has written. A second one ends it at once.
+//! Handles Ctrl-C and SIGTERM. After the first signal, the program removes its data and reports the results so far. A
+//! second signal exits immediately.
 
 use std::io;
 use std::process;
@@ -8,18 +9,18 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-/// How often whoever waits for it looks.
+/// Interval at which `Interrupt::wait` polls the flag.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// As shells tell of a program that Ctrl-C has ended.
+/// Exit code that shells report for a program ended by Ctrl-C.
 const INTERRUPTED: i32 = 130;
 
-/// Whether somebody wants the program to end.
+/// Shared flag that is set when Ctrl-C or SIGTERM is received.
 #[derive(Clone, Default)]
 pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// Takes both from now on.
+    /// Starts listening for Ctrl-C and SIGTERM.
     pub(crate) fn watch() -> Interrupt {
         let interrupt = Interrupt::default();
         let came = Arc::clone(&interrupt.0);
@@ -33,20 +34,20 @@ impl Interrupt {
         interrupt
     }
 
-    /// Returns once it has come.
+    /// Waits until a signal has been received.
     pub(crate) async fn wait(&self) {
         while !self.came() {
             sleep(LOOK).await;
         }
     }
 
-    /// Whether it came.
+    /// Returns whether a signal has been received.
     pub(crate) fn came(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// Returns when somebody asks for the end.
+/// Waits for the next Ctrl-C or SIGTERM.
 async fn asked() -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {

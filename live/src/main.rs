@@ -1,4 +1,5 @@
-//! Lets clients race on a cluster that somebody runs, and judges what they were told. Plans and clients are the simulator's.
+//! `gatehouse-live` runs concurrent clients against a real cluster and checks the responses that they receive. It uses
+//! the simulator's plans and clients.
 
 mod args;
 mod attempt;
@@ -19,7 +20,7 @@ use clap::Parser as _;
 use failure::Failure;
 use std::process::ExitCode;
 
-/// Usage, bad input, or a cluster that cannot be used.
+/// Exit code for a usage error, invalid input or an unusable cluster.
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {

@@ -1,4 +1,4 @@
-//! The members of the cluster: where they are, who leads, and how they are asked.
+//! Admin client of the cluster: endpoints, leader tracking and requests with retries.
 
 use crate::failure::Failure;
 use crate::names::ROOT;
@@ -12,38 +12,38 @@ use tokio::time::sleep;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Response, Status};
 
-/// How long a member may take to be connected to.
+/// Timeout for connecting to a member, and for a status request.
 const CONNECT: Duration = Duration::from_secs(1);
 
-/// How long one call of the administrator's may take.
+/// Timeout of a single admin request.
 const CALL: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to answer the administrator at all: an election, or a member that comes back.
+/// Total time for which an admin request is retried. It allows for an election or a member's restart.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How often members are asked who leads.
+/// Interval at which members are polled for the current leader.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Pause between two tries.
+/// Delay between two attempts of a request.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A member's address, and how it was typed.
+/// A member's URL from `--endpoints`, and the `host:port` address in it.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) url: String,
     pub(crate) address: String,
 }
 
-/// What is known of who leads.
+/// Member ids and the leader, from the latest status responses.
 #[derive(Default)]
 struct Standing {
     ids: Vec<Option<u64>>,
     leader: Option<u64>,
-    /// Whether somebody leads, whom nobody may have named here.
+    /// Whether the cluster has a leader. The leader may be a member that is not in `--endpoints`.
     has_leader: bool,
 }
 
-/// The cluster, and its administrator.
+/// Client that sends requests to the cluster's members as root.
 pub(crate) struct Members {
     endpoints: Vec<Endpoint>,
     pub(crate) channels: Vec<Channel>,
@@ -54,12 +54,12 @@ pub(crate) struct Members {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one.
+    // No code panics while it holds one of these locks.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Members {
-    /// Nothing is asked yet.
+    /// Creates the client without sending any request.
     pub(crate) fn new(
         endpoints: Vec<Endpoint>,
         tls: Option<ClientTls>,
@@ -79,17 +79,17 @@ impl Members {
         }
     }
 
-    /// How many there are; they are numbered from 1.
+    /// Returns the number of members. Members are numbered from 1.
     pub(crate) fn count(&self) -> u64 {
         self.endpoints.len() as u64
     }
 
-    /// The member that a plan for any number of them calls `member`.
+    /// Maps a plan's member number to a member of this cluster, wrapping around if the cluster is smaller.
     pub(crate) fn fit(&self, member: u64) -> u64 {
         member.saturating_sub(1) % self.count() + 1
     }
 
-    /// How a member was typed.
+    /// Returns the URL of a member.
     pub(crate) fn url(&self, member: u64) -> &str {
         &self.endpoints[self.place(member)].url
     }
@@ -98,48 +98,48 @@ impl Members {
         usize::try_from(self.fit(member) - 1).unwrap_or_default()
     }
 
-    /// A connection of somebody's own.
+    /// Opens a new channel to a member, separate from the admin channels.
     pub(crate) fn connect(&self, member: u64) -> Channel {
         connected(&self.endpoints[self.place(member)], self.tls.clone())
     }
 
-    /// The administrator's password.
+    /// Returns root's password.
     pub(crate) fn password(&self) -> &str {
         &self.password
     }
 
-    /// The administrator's token, while authentication is on.
+    /// Returns root's token, or `None` while authentication is off.
     pub(crate) fn token(&self) -> Option<AsciiMetadataValue> {
         locked(&self.token).clone()
     }
 
-    /// Whoever leads, as far as it is known.
+    /// Returns the number of the last known leader.
     pub(crate) fn leader(&self) -> Option<u64> {
         locked(&self.standing).leader
     }
 
-    /// Whether the cluster has a leader, as far as it is known.
+    /// Returns whether the cluster had a leader at the last status response.
     pub(crate) fn has_leader(&self) -> bool {
         locked(&self.standing).has_leader
     }
 
-    /// The id that a member has told.
+    /// Returns the id that a member reported in its status, if it has responded.
     pub(crate) fn id_of(&self, member: u64) -> Option<u64> {
         locked(&self.standing).ids[self.place(member)]
     }
 
-    /// Keeps asking who leads.
+    /// Polls all members for the current leader, forever.
     pub(crate) async fn look(&self) {
         loop {
             for member in 1..=self.count() {
-                // Whoever cannot say has said nothing.
+                // Ignore unreachable members and keep the previous information.
                 let _ = self.status(member).await;
             }
             sleep(LOOK).await;
         }
     }
 
-    /// Asks a member for its state.
+    /// Requests a member's status, and records its id and the leader that it reports.
     async fn status(&self, member: u64) -> Result<(), Status> {
         let place = self.place(member);
         let channel = self.channels[place].clone();
@@ -159,12 +159,12 @@ impl Members {
         Ok(())
     }
 
-    /// Waits until every member answers; gives one that does not.
+    /// Waits until every member responds. If `patience` elapses first, returns the number of an unresponsive member.
     pub(crate) async fn all_serve(&self, patience: Duration) -> Result<(), u64> {
         let start = Instant::now();
         for member in 1..=self.count() {
             while let Err(status) = self.status(member).await {
-                // It is there, and wants to know who asks.
+                // An auth error proves that the member is serving.
                 if matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated) {
                     break;
                 }
@@ -177,7 +177,7 @@ impl Members {
         Ok(())
     }
 
-    /// Logs the administrator in; gives whether authentication is on.
+    /// Logs in as root. Returns whether authentication is enabled.
     pub(crate) async fn log_in(&self) -> Result<bool, Failure> {
         let request = pb::AuthenticateRequest {
             name: ROOT.to_owned(),
@@ -210,7 +210,8 @@ impl Members {
         }
     }
 
-    /// Asks whichever member answers, as the administrator. A call may be made twice.
+    /// Sends a request as root, trying the members in turn until one responds. Because of retries, the request may take
+    /// effect twice.
     pub(crate) async fn ask<M, R, F>(
         &self,
         what: &str,
@@ -224,7 +225,7 @@ impl Members {
         self.ask_one_of(&self.channels, what, message, call).await
     }
 
-    /// The same, of some members.
+    /// Sends a request as root, trying `channels` in turn until one responds. The request may take effect twice.
     pub(crate) async fn ask_one_of<M, R, F>(
         &self,
         channels: &[Channel],
@@ -263,7 +264,7 @@ impl Members {
 fn connected(endpoint: &Endpoint, tls: Option<ClientTls>) -> Channel {
     let options = ChannelOptions {
         connect_timeout: CONNECT,
-        // Etcd takes frequent pings for an attack. Whoever waits in vain connects anew.
+        // etcd treats frequent pings as abuse. A client that times out reconnects instead.
         keepalive: None,
     };
     Channel::secured(endpoint.address.as_str(), options, tls)
@@ -276,7 +277,7 @@ fn signed<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Requ
     request
 }
 
-/// Whether another try, or another member, may do better.
+/// Returns whether the error is transient, so that a retry or another member may succeed.
 fn is_passing(status: &Status) -> bool {
     matches!(
         status.code(),
@@ -284,7 +285,7 @@ fn is_passing(status: &Status) -> bool {
     )
 }
 
-/// Whether the administrator's token is not good, or not there and needed.
+/// Returns whether the error means that root's token is invalid, stale or missing.
 fn wants_login(status: &Status) -> bool {
     let texts = [
         "invalid auth token",

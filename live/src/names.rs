@@ -1,25 +1,25 @@
-//! Keys under a prefix, and users and roles with names of their own, so that a plan meets nobody else's.
+//! Prefixes the keys, users and roles of a plan, so that they cannot collide with other data in the cluster.
 
 use gatehouse_judge::record::{Compare, Grant, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
 
-/// The administrator, and the role that makes one: there is one of each in a cluster.
+/// Name of the root user and the root role. Both are shared by the whole cluster and are never prefixed.
 pub(crate) const ROOT: &str = "root";
 
-/// What a plan's names begin with in the cluster.
+/// Prefixes of a plan's keys, users and roles in the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Names {
-    /// Begins every key, and ends with `/`.
+    /// Prefix of every key. Ends with `/`.
     keys: String,
-    /// Begins every user and role.
+    /// Prefix of every user and role name.
     people: String,
 }
 
-/// What the names of every plan of every run begin with.
+/// Common prefix of the namespaces of all plans of all runs.
 pub(crate) const RUNS: &str = "gatehouse-live/";
 
 impl Names {
-    /// Those of all plans of all runs.
+    /// Returns the namespace that covers all plans of all runs.
     pub(crate) fn of_all() -> Names {
         Names {
             keys: RUNS.to_owned(),
@@ -27,7 +27,7 @@ impl Names {
         }
     }
 
-    /// Those of the plan that is called `name` in the cluster.
+    /// Returns the namespace of one plan, with `name` as its prefix.
     pub(crate) fn of(name: &str) -> Names {
         Names {
             keys: format!("{name}/"),
@@ -35,17 +35,17 @@ impl Names {
         }
     }
 
-    /// First key of the plan's, and the first one behind them.
+    /// Returns the start and the exclusive end of the namespace's key range.
     pub(crate) fn range(&self) -> (String, String) {
         (self.keys.clone(), self.end())
     }
 
-    /// Whether a key is the plan's.
+    /// Returns whether a key is in the namespace.
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         key.starts_with(self.keys.as_bytes())
     }
 
-    /// Whether a user or a role is the plan's.
+    /// Returns whether a user or role name is in the namespace.
     pub(crate) fn has_name(&self, name: &str) -> bool {
         name.starts_with(&self.people)
     }
@@ -57,7 +57,7 @@ impl Names {
 
     fn key(&self, key: &Text) -> Text {
         match key.as_str() {
-            // An error is to stay one.
+            // Keep an empty key empty, so that the request still fails.
             "" => Text::default(),
             key => format!("{}{key}", self.keys).into(),
         }
@@ -78,7 +78,7 @@ impl Names {
         }
     }
 
-    /// The operation in the cluster's words.
+    /// Returns a copy of `op` with the namespace's prefixes added.
     pub(crate) fn outward(&self, op: &Op) -> Op {
         let mut op = op.clone();
         self.rename(&mut op);
@@ -127,12 +127,12 @@ impl Names {
                     self.rename(op);
                 }
             }
-            // Nothing else is sent: see `gatehouse_clients::fuzz::for_real_members`.
+            // No other operation is sent to a real cluster: see `gatehouse_clients::fuzz::for_real_members`.
             _ => {}
         }
     }
 
-    /// The answer to `op` in the plan's words.
+    /// Strips the namespace's prefixes from the reply to `op`, and drops users and roles outside the namespace.
     pub(crate) fn inward(&self, op: &Op, mut reply: Reply) -> Reply {
         for Pair { key, .. } in &mut reply.kvs {
             *key = self.plain_key(key);
@@ -152,7 +152,7 @@ impl Names {
                     ROOT => Some(name.clone()),
                     name => name.strip_prefix(&self.people).map(Into::into),
                 });
-                // The names that are in front of them put them in another order.
+                // Stripping the prefix changes the position of `root` in the order, so sort again.
                 let mut ours: Vec<Text> = ours.collect();
                 ours.sort();
                 ours

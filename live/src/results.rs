@@ -1,4 +1,4 @@
-//! What is said of plans, and kept of them.
+//! Prints the results of plans and saves their histories.
 
 use crate::args::Format;
 use crate::attempt::Attempt;
@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// How often the line on a terminal is drawn.
+/// Refresh interval of the progress line on a terminal.
 const TICK: Duration = Duration::from_millis(200);
 
-/// One plan, as programs read it.
+/// Result of one plan in the JSON output.
 #[derive(Serialize)]
 struct Line<'a> {
     scenario: &'a str,
@@ -31,7 +31,7 @@ struct Line<'a> {
     history: Option<String>,
 }
 
-/// What came of all plans so far.
+/// Accumulated results of the plans that have run so far.
 pub(crate) struct Results {
     format: Format,
     directory: PathBuf,
@@ -39,12 +39,12 @@ pub(crate) struct Results {
     start: Instant,
     plans: u64,
     calls: u64,
-    /// By kind: violation, stuck, undecided.
+    /// Number of failed plans by verdict: violation, stuck, undecided.
     failed: [u64; 3],
 }
 
 impl Results {
-    /// Nothing has run yet. The directory is tried out at once.
+    /// Creates empty results. Creates `directory` immediately, so that a bad path fails before any plan runs.
     pub(crate) fn new(format: Format, directory: &Path) -> Result<Results, Failure> {
         let failed = |cause| HistoryError::Io {
             file: directory.to_owned(),
@@ -65,13 +65,13 @@ impl Results {
         })
     }
 
-    /// A plan begins.
+    /// Shows on the progress line that a plan has started.
     pub(crate) fn begin(&self, name: &str, seed: u64) {
         let told = format!("{name} {seed}; {}", self.summary());
         self.progress.set_message(told);
     }
 
-    /// A plan is over.
+    /// Counts and prints the result of a finished plan. Saves its history if it failed or is the first plan.
     pub(crate) fn add(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         let (verdict, header) = (&attempt.verdict, &attempt.history.header);
         let kept = self.plans == 0 || verdict.kind != VerdictKind::Ok;
@@ -118,7 +118,7 @@ impl Results {
         Ok(())
     }
 
-    /// All plans are over.
+    /// Clears the progress line and, in text format, prints the summary.
     pub(crate) fn finish(&self) -> Result<(), Failure> {
         self.progress.finish_and_clear();
         if self.format == Format::Text {
@@ -148,7 +148,7 @@ impl Results {
         summary
     }
 
-    /// The worst that came.
+    /// Returns the exit code for the most severe verdict so far.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self.failed {
             [0, 0, 0] => ExitCode::SUCCESS,

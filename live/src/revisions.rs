@@ -1,32 +1,33 @@
-//! Key-value revisions as a plan knows them: those of an empty store in which nobody else writes.
+//! Translates between the cluster's revisions and a plan's. A plan's revisions are those of an initially empty store
+//! with no other writers.
 
 use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
 
-/// What a store is at before anything is written.
+/// Revision of an empty store.
 const FIRST: i64 = 1;
 
 /// A revision that no key ever has.
 const NEVER: i64 = -1;
 
-/// Which revisions of the cluster belong to a plan.
+/// Mapping from the cluster's revisions to a plan's revisions.
 #[derive(Clone, Debug)]
 pub(crate) struct Revisions {
     /// The cluster's revision when the plan began.
     pub(crate) base: i64,
-    /// Those since then that somebody else made, in order.
+    /// Revisions after `base` that other clients created, in ascending order.
     pub(crate) foreign: Vec<i64>,
 }
 
-/// What an operation does with a revision that it names.
+/// Purpose of a revision in an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
-    /// Reads what was there then.
+    /// The operation reads at the revision.
     Read,
-    /// Compares a key's with it.
+    /// The operation compares a key's create or mod revision with the revision.
     Compare,
 }
 
-/// Changes every revision that an operation names.
+/// Calls `change` on every revision in an operation, including nested operations.
 fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
     match op {
         Op::Get { revision, .. } if *revision != 0 => change(Use::Read, revision),
@@ -50,7 +51,7 @@ fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
     }
 }
 
-/// Puts what an operation names into the cluster's revisions, as long as nobody else writes.
+/// Converts the revisions in `op` from the plan's to the cluster's, assuming that no other client writes.
 pub(crate) fn outward(base: i64, op: &mut Op) {
     change_each(op, &mut |_, revision| {
         *revision = Revisions::outward(base, *revision);
@@ -58,7 +59,7 @@ pub(crate) fn outward(base: i64, op: &mut Op) {
 }
 
 impl Revisions {
-    /// The cluster's revision for one of the plan's, as long as nobody else writes.
+    /// Converts a plan revision to a cluster revision, assuming that no other client writes.
     fn outward(base: i64, revision: i64) -> i64 {
         match revision {
             0 => 0,
@@ -66,7 +67,7 @@ impl Revisions {
         }
     }
 
-    /// The plan's revision for one of the cluster's.
+    /// Converts a cluster revision to a plan revision.
     fn inward(&self, revision: i64) -> i64 {
         if revision == 0 {
             return 0;
@@ -79,12 +80,13 @@ impl Revisions {
             .saturating_sub(foreign)
     }
 
-    /// Puts what the cluster said, and what it was asked for, into the plan's revisions.
+    /// Rewrites the revisions in all recorded requests and responses as plan revisions.
     pub(crate) fn settle(&self, events: &mut [Event]) {
         let mut unclear = Vec::new();
         for event in events {
             match &mut event.what {
-                // When it was asked, somebody else's write may have been still to come.
+                // A read at a revision is ambiguous if other clients wrote: their write may have come after the
+                // request.
                 What::Invoke { call, op, .. } => {
                     let reads = self.asked(op);
                     if reads && !self.foreign.is_empty() {
@@ -104,7 +106,7 @@ impl Revisions {
         }
     }
 
-    /// Puts what an operation names into the plan's revisions; gives whether it reads at one.
+    /// Rewrites the revisions in a request as plan revisions. Returns whether the request reads at a revision.
     fn asked(&self, op: &mut Op) -> bool {
         let mut reads = false;
         change_each(op, &mut |used, revision| {

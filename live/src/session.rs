@@ -1,4 +1,4 @@
-//! Plan after plan, until there is nothing left to do or somebody wants it to end.
+//! Runs plans one after another until all have run, the time limit is reached or the program is interrupted.
 
 use crate::args::Args;
 use crate::attempt::Ground;
@@ -17,13 +17,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What plans come from.
+/// Source of the plans to run.
 enum Source {
     Scenarios(Vec<Arc<Plan>>),
     Drawn,
 }
 
-/// Carries out what the command line asks for; gives what came of it.
+/// Runs the plans that the command line selects, and returns their results.
 pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
     let (files, commands) = args.what();
     let source = source(files, &commands)?;
@@ -80,7 +80,7 @@ pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
         results.begin(&plan.name, seed);
         let names = Names::of(&format!("{run}/{seed}"));
         let attempt = match ground.attempt(Arc::clone(&plan), seed, names).await {
-            // A member that has never served is a wrong endpoint; one that has is a finding.
+            // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
             Err(failure @ Failure::Cluster(_)) if number > 0 => {
                 ground.outage(&plan, seed).await.ok_or(failure)?
             }
@@ -97,7 +97,7 @@ pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
     Ok(results)
 }
 
-/// The scenarios in these files, as far as real members can be told what they say.
+/// Loads the scenarios in `files` and adapts them to a real cluster. Without files, plans are generated.
 fn source(files: &[PathBuf], commands: &Commands) -> Result<Source, Failure> {
     if files.is_empty() {
         return Ok(Source::Drawn);
@@ -120,7 +120,7 @@ fn source(files: &[PathBuf], commands: &Commands) -> Result<Source, Failure> {
     Ok(Source::Scenarios(plans))
 }
 
-/// Refuses a cluster in which plans would disturb others, or lock them out.
+/// Rejects a cluster in which plans would disturb other users or lock them out.
 fn check(found: &Found, beside_others: bool) -> Result<(), Failure> {
     let refused = |why: &str| Err(Failure::Usage(why.to_owned()));
     let of_runs = found.others.iter().filter(|user| user.starts_with(RUNS));
@@ -145,12 +145,12 @@ fn check(found: &Found, beside_others: bool) -> Result<(), Failure> {
     }
 }
 
-/// The plan of a seed, with faults for which there are commands.
+/// Generates the plan for a seed, using only faults that have commands.
 fn drawn(seed: u64, ground: &Ground) -> Plan {
     let mut plan = live_plan(seed);
     plan.faults = ground.commands.draw(seed);
     if !ground.found.others.is_empty() {
-        // Others need authentication as it is.
+        // The cluster's other users need authentication to stay enabled.
         for client in &mut plan.clients {
             client.steps.retain(|step| !is_switch(&step.op));
         }
@@ -158,7 +158,8 @@ fn drawn(seed: u64, ground: &Ground) -> Plan {
     plan
 }
 
-/// Has the set-up say that authentication is on, as it is.
+/// Adds the setup steps that create root and enable authentication, if missing, so that the history matches a cluster
+/// where auth is already on.
 fn begin_with_auth(plan: &mut Plan) {
     let has = |wanted: fn(&Op) -> bool| plan.setup.iter().any(|step| wanted(&step.op));
     let (user, role) = (|| ROOT.into(), || ROOT.into());
@@ -189,7 +190,8 @@ fn is_switch(op: &Op) -> bool {
     matches!(op, Op::AuthDisable {})
 }
 
-/// Fits a scenario to members that tell clients alone; gives how many steps it loses.
+/// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
+/// removed.
 fn adapt(plan: &mut Plan) -> Result<usize, Failure> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let unfit = |why: &str| Err(Failure::Usage(format!("{}: {why}", plan.name)));

@@ -1,4 +1,4 @@
-//! A cluster that somebody runs, as the clients of a plan find it.
+//! Implements [`Site`], the clients' interface to the cluster, for a real cluster.
 
 use crate::members::Members;
 use crate::names::{Names, ROOT};
@@ -17,14 +17,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 
-/// What was taken down.
+/// Events and number of calls recorded during a plan.
 #[derive(Default)]
 pub(crate) struct Notes {
     pub(crate) events: Vec<Event>,
     pub(crate) calls: u64,
 }
 
-/// One plan on the cluster.
+/// The [`Site`] through which one plan's clients use a real cluster.
 pub(crate) struct Live {
     plan: Arc<Plan>,
     seed: u64,
@@ -33,9 +33,9 @@ pub(crate) struct Live {
     names: Names,
     /// The cluster's revision before the first step.
     base: i64,
-    /// Whether the cluster had its administrator before the plan added one.
+    /// Whether the cluster already had a root user before the plan.
     has_root: bool,
-    /// Whether the set-up is over.
+    /// Whether the plan's setup has finished.
     has_begun: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
     start: Instant,
@@ -69,18 +69,18 @@ impl Live {
         }
     }
 
-    /// The set-up is over: from now on every call is whose it says.
+    /// Marks the setup as finished. Later calls without a token are no longer sent as root.
     pub(crate) fn begin(&self) {
         self.has_begun.store(true, Ordering::Relaxed);
     }
 
-    /// What was taken down so far; what comes later is lost.
+    /// Takes the events recorded so far. Later events are not part of the history.
     pub(crate) fn take(&self) -> Notes {
         std::mem::take(&mut self.notes())
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
-        // Every change is one push.
+        // Every update is a single push, so a poisoned lock still holds consistent data.
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -89,7 +89,7 @@ impl Live {
         notes.events.push(Event { at_us, what });
     }
 
-    /// Whether the cluster has already done what the operation asks for.
+    /// Returns whether `op` is a setup step that creates root or grants its role, in a cluster that already has root.
     fn is_done(&self, op: &Op) -> bool {
         let is_about_root = match op {
             Op::UserAdd { user, .. } => user == ROOT,
@@ -143,7 +143,7 @@ impl Site for Live {
         self.push(&mut self.notes(), what);
     }
 
-    /// What a scenario expects of the simulated cluster, another one need not do.
+    /// Ignores unmet expectations: they describe the simulated cluster and need not hold for a real one.
     fn unmet(&self, _call: u64, _sentence: String) {}
 
     fn connect(&self, member: u64, _certificate: Option<&str>) -> Channel {
@@ -198,7 +198,7 @@ impl Site for Live {
         passwords.entry(id.to_owned()).or_insert_with(drawn).clone()
     }
 
-    /// A token that says something of itself has three parts; what it says, only the cluster can check.
+    /// Recognises a JWT by its three parts. Only the cluster can verify the claims, so they are left empty.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
         (token.split('.').count() == 3).then(|| Signed {
             call,

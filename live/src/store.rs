@@ -1,4 +1,4 @@
-//! What the administrator does with the cluster before and after plans: looks who is there, and removes what plans left.
+//! Admin operations before and after plans: inspecting the cluster's auth state and removing the plans' data.
 
 use crate::failure::Failure;
 use crate::members::Members;
@@ -13,24 +13,24 @@ use pb::watch_request::RequestUnion;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long the cluster may take to tell what others have written.
+/// Timeout for the watch that finds the revisions written by other clients.
 const WATCHED: Duration = Duration::from_secs(60);
 
-/// The cluster as it was found.
+/// Auth state of the cluster before the first plan.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    /// Whether authentication was on.
+    /// Whether authentication was enabled.
     pub(crate) is_on: bool,
-    /// Users beside the administrator.
+    /// Names of all users other than root.
     pub(crate) others: Vec<String>,
-    /// Whether there was an administrator.
+    /// Whether the root user existed.
     pub(crate) has_root: bool,
-    /// Whether there was an administrator's role.
+    /// Whether the root role existed.
     has_role: bool,
 }
 
 impl Members {
-    /// Looks who is there.
+    /// Logs in and reads the cluster's current auth state.
     pub(crate) async fn find(&self) -> Result<Found, Failure> {
         let is_on = self.log_in().await?;
         let (users, roles) = (self.users().await?, self.roles().await?);
@@ -58,7 +58,7 @@ impl Members {
         Ok(answer.await?.roles)
     }
 
-    /// Returns when every member knows the newest state: the next plan's clients are not to be told of the last one's.
+    /// Waits until every member is up to date, so that the next plan's clients cannot see the previous plan's state.
     pub(crate) async fn catch_up(&self) -> Result<(), Failure> {
         for (member, channel) in (1..).zip(&self.channels) {
             let what = format!("reading at {}", self.url(member));
@@ -69,7 +69,7 @@ impl Members {
         Ok(())
     }
 
-    /// The newest revision.
+    /// Returns the cluster's current revision.
     pub(crate) async fn revision(&self) -> Result<i64, Failure> {
         let answer = self.ask(
             "reading the revision",
@@ -79,7 +79,7 @@ impl Members {
         Ok(answer.await?.header.map_or(0, |header| header.revision))
     }
 
-    /// Which revisions since `base` are not the plan's.
+    /// Finds the revisions after `base` that changed keys outside the plan's namespace.
     pub(crate) async fn revisions(&self, base: i64, names: &Names) -> Result<Revisions, Failure> {
         let newest = self.revision().await?;
         let mut foreign = Vec::new();
@@ -107,7 +107,7 @@ impl Members {
             request_union: Some(RequestUnion::CreateRequest(create)),
         };
         let opened = self.ask("watching all keys", message, |channel, request| async {
-            // The end of the client's side would be the end of the watch.
+            // Keep the request stream open, because closing it would end the watch.
             let request = request.map(|open| stream::iter([open]).chain(stream::pending()));
             let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
             client.watch(request).await
@@ -133,7 +133,7 @@ impl Members {
         }
     }
 
-    /// Switches authentication off, as plans expect it, unless others need it.
+    /// Disables authentication, as plans expect at their start, unless the cluster has other users.
     pub(crate) async fn open(&self, found: &Found) -> Result<(), Failure> {
         if found.is_on && found.others.is_empty() {
             self.disable().await?;
@@ -150,7 +150,7 @@ impl Members {
         self.log_in().await.map(drop)
     }
 
-    /// Removes what a plan left, and puts authentication back to how it was found.
+    /// Removes a plan's keys, users and roles, and restores the original authentication setting.
     pub(crate) async fn clean(&self, found: &Found, names: &Names) -> Result<(), Failure> {
         self.log_in().await?;
         let (key, range_end) = names.range();
@@ -211,7 +211,7 @@ impl Members {
     }
 }
 
-/// A read of a key that nobody has.
+/// Returns a range request for a key that is not expected to exist.
 fn nothing() -> pb::RangeRequest {
     pb::RangeRequest {
         key: "\0".into(),
@@ -219,7 +219,7 @@ fn nothing() -> pb::RangeRequest {
     }
 }
 
-/// What is gone already may have gone with the first of two tries.
+/// Treats an error containing `text` as success, because an earlier attempt of the retried delete may have succeeded.
 fn gone(done: Result<(), Failure>, text: &str) -> Result<(), Failure> {
     match done {
         Err(Failure::Cluster(said)) if said.contains(text) => Ok(()),

@@ -1,7 +1,9 @@
-//! How fast the simulator is, in the two figures that decide what a night of fuzzing sees: seeds a minute of the login
-//! scenario (three members, about 70 calls, 8 virtual seconds, judged), and virtual seconds a second of an idle cluster.
+//! Benchmark of the simulator. It prints the two figures that determine how much a night of fuzzing covers: seeds per
+//! minute of the login scenario (three members, about 70 calls, 8 virtual seconds, including the checker), and virtual
+//! seconds per real second of an idle cluster.
 //!
-//! `cargo bench -p gatehouse-sim` prints them; one job and as many as there are processors.
+//! Run it with `cargo bench -p gatehouse-sim`. The first figure is measured with one job and with one job per
+//! processor.
 
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
@@ -10,10 +12,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Seeds of one measurement: some ten seconds of work.
+/// Number of seeds per measurement, about ten seconds of work.
 const SEEDS: u64 = 200;
 
-/// Virtual seconds of the idle run.
+/// Duration of the idle run in virtual seconds.
 const IDLE_SECONDS: u32 = 1_000;
 
 #[expect(
@@ -53,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Three members with nothing to do: one call after a long pause.
+/// Returns a plan for three idle members, with a single call after a long pause.
 fn idle() -> Result<Plan, Box<dyn std::error::Error>> {
     let pause = IDLE_SECONDS * 1_000;
     let text = format!(

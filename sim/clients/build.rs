@@ -1,11 +1,11 @@
-//! Gives the plans' reader the scenarios.
+//! Embeds the scenario files in the crate.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs, io};
 
-/// Writes the lists that `src/plan/scenarios.rs` takes in. They are empty in a checkout's builds for development: whoever
-/// writes a scenario there runs it without a new build.
+/// Generates the lists of scenarios that `src/plan/scenarios.rs` includes. The lists are empty in development builds of
+/// a checkout, so that a new or edited scenario runs without a rebuild.
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=GATEHOUSE_CHECKOUT");

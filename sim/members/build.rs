@@ -1,4 +1,5 @@
-//! Says what is missing before anything is built: without `--cfg madsim` there would be nothing to simulate.
+//! Fails the build early, with instructions, if `--cfg madsim` is not set. The crate cannot simulate anything without
+//! it.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

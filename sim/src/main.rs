@@ -1,4 +1,4 @@
-//! The simulator as a program; everything it does is in `cli`.
+//! Entry point of the `gatehouse-sim` binary. The implementation is in `cli`.
 
 mod cli;
 

@@ -1,4 +1,4 @@
-//! Runs judged by what clients saw alone: everything that members recorded is taken out of the history first.
+//! Tests the checker on client-only histories, from which all events reported by members have been removed.
 
 #![expect(
     clippy::unwrap_used,
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 const LIVE_PLANS: u64 = 40;
 
-/// Lines of an explanation, with what stands before it of the state: more would not be read.
+/// Maximum number of lines in a readable explanation, including the description of the preceding state.
 const LINES_MAX: usize = 32;
 
 fn simulated(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
@@ -30,7 +30,7 @@ fn simulated(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
     run(&scenario.plan, seed, &options)
 }
 
-/// A run's history without a word from any member.
+/// Runs a scenario and returns its history without the events reported by members.
 fn told_by_clients(name: &str, seed: u64, bug: Option<&str>) -> History {
     stripped(simulated(name, seed, bug, true).history)
 }
@@ -55,7 +55,8 @@ fn right_runs_are_ok_by_what_clients_saw() {
     }
 }
 
-/// Plans for real members, whose words nobody has, in a simulation of them.
+/// Plans for real clusters are checked without member events. This test simulates such plans and requires that none is
+/// a violation and at least 90 % are "ok".
 #[test]
 fn drawn_plans_for_real_members_are_settled_by_what_clients_saw() {
     let options = Options {
@@ -104,11 +105,11 @@ fn planted_bugs_show_in_what_clients_saw() {
     }
 }
 
-/// The answers of the calls that are named are enough for the contradiction, and each of them is needed.
+/// The responses of the calls in a counterexample are enough to show the violation, and each of them is needed.
 #[test]
 fn the_calls_that_are_named_contradict_each_other_and_no_fewer_do() {
     let minimal = std::thread::scope(|scope| {
-        // The search takes half a minute for seed 1 of the last one.
+        // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
         let tried = (2..=4).map(|seed| scope.spawn(move || how_many_are_minimal(seed)));
         let tried: Vec<_> = tried.collect();
         tried.into_iter().map(|it| it.join().unwrap()).sum::<u32>()
@@ -134,7 +135,7 @@ fn how_many_are_minimal(seed: u64) -> u32 {
             VerdictKind::Violation,
             "{name} {seed}: {verdict:#?} {alone:#?}"
         );
-        // Whether a call can be spared may take more than the budget to find out.
+        // The checker may run out of budget before it can prove that the counterexample is minimal.
         if named.len() > 1 && !verdict.explanation[0].contains("without any one") {
             continue;
         }
@@ -152,7 +153,7 @@ fn how_many_are_minimal(seed: u64) -> u32 {
     minimal
 }
 
-/// Whatever is left out of a right history, nothing contradicts the rest.
+/// Replacing responses in a correct history with unknown outcomes must never produce a violation.
 #[test]
 fn a_right_run_with_lost_answers_is_no_violation() {
     let history = told_by_clients("role-deleted", 1, None);
@@ -168,7 +169,7 @@ fn a_right_run_with_lost_answers_is_no_violation() {
     }
 }
 
-/// The history with the answers of only these calls; what clients heard of the others says nothing.
+/// Returns a copy of `history` in which every call except those in `kept` has an unknown outcome.
 fn lost_but(history: &History, kept: &[u64]) -> History {
     let mut history = history.clone();
     for event in &mut history.events {

@@ -1,5 +1,5 @@
-//! A program that was written against an earlier version still builds and does what it did: whoever says all that a member must be
-//! told starts one, without a word about what has come since.
+//! Backward compatibility test: a program written against an earlier release must still compile and behave the same. It
+//! starts a member with only the settings that were required in that release.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! What a run says when it is not simply "ok": no progress, too little seen, a scenario's own expectation not met; that
-//! every kind of fault strikes and heals; and what became of the messages that it hit.
+//! Tests of whole runs: the verdicts for lack of progress, insufficient coverage and unmet scenario expectations; the
+//! injection and healing of each kind of fault; and the recorded outcomes of raft messages.
 
 #![expect(
     clippy::unwrap_used,
@@ -12,7 +12,7 @@ use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{Options, Run, run};
 use std::sync::Arc;
 
-/// A cluster of three without auth, and one client.
+/// Base plan: three members, auth disabled, and one client that writes.
 const BASE: &str = r#"
 version = 1
 name = "small"
@@ -196,7 +196,7 @@ fn every_kind_of_fault_strikes_and_heals() {
     }
 }
 
-/// n1 signs tokens that live for two seconds, and its clock is ten seconds behind those of the others.
+/// Member n1 signs JWTs with a TTL of two seconds, and its clock is ten seconds behind the other members' clocks.
 #[test]
 fn a_client_gives_up_where_no_new_token_can_be_good() {
     let text = r#"
@@ -236,7 +236,7 @@ at_ms = 0
     assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
 }
 
-/// Every message of a run by itself: when it was sent, what became of it, and its group.
+/// Returns the send time, the outcome and the group of every raft message in a run.
 fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {
@@ -254,9 +254,9 @@ fn every_message_of_a_calm_run_arrives() {
     let over = run.history.events.last().unwrap().at_us / 1000;
     for (sent, end, group) in messages(&run) {
         let is_right = match end {
-            // The network takes 10 ms at most, and none of these waits for another one.
+            // The network latency is at most 10 ms, and no message here is queued behind another.
             MessageEnd::Arrived(at) => (1..15).contains(&(at - sent)),
-            // Members come up one after the other.
+            // Messages can be lost at first, because the members start one after another.
             MessageEnd::Lost(_) => sent < 1_000,
             MessageEnd::Open => sent + 15 > over,
         };

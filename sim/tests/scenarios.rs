@@ -1,5 +1,5 @@
-//! Every scenario on its pinned seeds, every planted bug on the first of them, and the same run twice: each a test with a
-//! name of its own, so that a failure says which.
+//! Runs every scenario on its pinned seeds, runs its planted bugs on the first pinned seed, and checks determinism and
+//! password leaks. Each case is a separately named test, so that a failure identifies the case.
 
 #![expect(
     clippy::unwrap_used,
@@ -65,7 +65,7 @@ fn described(run: &Run) -> String {
     )
 }
 
-/// The correct server passes on every pinned seed.
+/// Returns one test per pinned seed, which checks that the scenario passes without a planted bug.
 fn verdicts(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     scenario.plan.seeds.clone().into_iter().map(|seed| {
         let plan = Arc::clone(&scenario.plan);
@@ -82,7 +82,8 @@ fn verdicts(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     })
 }
 
-/// The judge objects to each planted bug on the first pinned seed, with the scenario's expectations and without.
+/// Returns tests that the checker detects each of the scenario's planted bugs on the first pinned seed, both with and
+/// without the scenario's expectations.
 fn planted(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let named = |shown: &Shown| {
         let by = shown.by.clone();
@@ -104,7 +105,7 @@ fn planted(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                     &Options {
                         bug: Some(bug),
                         general,
-                        // The search's comment, which takes longest, is made once.
+                        // The linearizability search is the slowest part, so only one of the two variants runs it.
                         brief: general,
                         ..Options::default()
                     },
@@ -127,7 +128,7 @@ fn planted(scenario: &Scenario) -> impl Iterator<Item = Trial> {
         })
 }
 
-/// The client that made a call.
+/// Returns the name of the client that made the call with this number.
 fn caller(run: &Run, number: u64) -> Option<&str> {
     run.history
         .events
@@ -138,8 +139,8 @@ fn caller(run: &Run, number: u64) -> Option<&str> {
         })
 }
 
-/// The same seed gives the same trace hash, with a log and without, whatever the process has run before; another seed
-/// gives another.
+/// Returns a test that a seed always produces the same trace hash, with or without logging and regardless of earlier
+/// runs in the process, and that a different seed produces a different hash.
 fn determinism(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(name("repeats", &scenario, "same_hash"), move || {
@@ -168,7 +169,7 @@ fn determinism(scenario: &Scenario) -> Trial {
     })
 }
 
-/// Neither the log of our own code at its most talkative nor the history holds a password.
+/// Returns a test that no password appears in the history or in Gatehouse's log at trace level.
 fn secrets(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(
@@ -203,7 +204,7 @@ fn secrets(scenario: &Scenario) -> Trial {
     )
 }
 
-/// No switch without a scenario that was written to show it.
+/// Returns a test that every planted bug is listed in the `shows` field of at least one scenario.
 fn every_bug_is_shown(scenarios: &[Scenario]) -> Trial {
     let shown: Vec<Bug> = scenarios
         .iter()
@@ -224,7 +225,7 @@ fn every_bug_is_shown(scenarios: &[Scenario]) -> Trial {
     })
 }
 
-/// A log in memory.
+/// In-memory buffer for log output. Clones share the same buffer.
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
 

@@ -1,5 +1,5 @@
-//! What clients talk to: etcd's calls. [`service`] holds each of them as plain Rust; [`grpc`] is the shell that puts them
-//! on the wire, and [`http`] has what is asked without gRPC. Nothing here decides who may do what.
+//! The client-facing API. [`service`] implements each etcd RPC as plain Rust, [`grpc`] exposes those RPCs over gRPC,
+//! and [`http`] serves the plain HTTP endpoints. Permission checks are not implemented here.
 
 mod grpc;
 mod http;
@@ -17,35 +17,35 @@ pub(crate) use http::waiting::waiting;
 pub(crate) use service::Credentials;
 use std::sync::Arc;
 
-/// What is answered besides etcd's calls.
+/// Options for the client-facing API: optional endpoints, browser rules and monitoring.
 pub(crate) struct Rules {
-    /// Whether etcd's calls are answered as JSON.
+    /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
     pub(crate) browsers: BrowserRules,
-    /// Whether the metrics say how long calls take.
+    /// Whether the metrics include histograms of call durations.
     pub(crate) times_calls: bool,
-    /// Whether the member says that it does not serve while its store is built anew.
+    /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(crate) yields_to_defragment: bool,
-    /// Whether etcd's v2 API is answered, and who decides there.
+    /// Authorisation mode of etcd's v2 API, or `None` if that API is disabled.
     pub(crate) v2: Option<V2Auth>,
-    /// Becomes true when the member is about to stop. Calls that may last for ever end then.
+    /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     pub(crate) closing: Watched<bool>,
 }
 
-/// What each kind of listener answers.
+/// The routers of one member, one for each kind of listener.
 pub(crate) struct Answers {
-    /// gRPC; over HTTP/2, requests for nothing of it are unknown.
+    /// Router for the gRPC services. Any other HTTP/2 request is treated as a call to an unknown method.
     pub(crate) grpc: Router,
-    /// What is asked by those who watch over the member.
+    /// Router for the monitoring endpoints: metrics and health checks.
     pub(crate) observation: Router,
-    /// What goes over the connections of gRPC's clients.
+    /// Byte counters for the connections of gRPC clients.
     pub(crate) traffic: Arc<Traffic>,
     http: Router,
     rules: Arc<BrowserRules>,
 }
 
 impl Answers {
-    /// Those of one member.
+    /// Builds the routers of one member.
     pub(crate) fn new(node: Node, credentials: Credentials, rules: Rules) -> Answers {
         let traffic = Arc::<Traffic>::default();
         let telling = service::Telling {
@@ -66,7 +66,7 @@ impl Answers {
         }
     }
 
-    /// Everything that clients ask without gRPC, over connections that are secured or not.
+    /// Returns the router for plain HTTP (non-gRPC) requests. `secure` says whether the listener uses TLS.
     pub(crate) fn http(&self, secure: bool) -> Router {
         http::guarded(self.http.clone(), Arc::clone(&self.rules), secure)
     }

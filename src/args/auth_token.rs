@@ -1,4 +1,4 @@
-//! `--auth-token`: `simple`, or `jwt` with its options as etcd takes them (`server/auth/options.go`).
+//! Parses `--auth-token`: `simple`, or `jwt` with the same options as in etcd (`server/auth/options.go`).
 
 use super::duration::duration;
 use gatehouse::credential::jwt::{Jwt, JwtError};
@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// How long signed tokens live if nothing is said.
+/// Default lifetime of a JWT.
 const TTL: Duration = Duration::from_secs(300);
 
-/// Which tokens logins get.
+/// Value of `--auth-token`: the kind of token that logins return.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AuthToken {
-    /// Random text, known to every member.
+    /// Simple tokens: random strings that every member can look up.
     Simple,
-    /// Signed text.
+    /// Signed JSON Web Tokens.
     Jwt(JwtOptions),
 }
 
-/// What `jwt,…` says.
+/// Options of `--auth-token=jwt,…`: key files, signing method and token lifetime.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JwtOptions {
     public: Option<PathBuf>,
@@ -73,10 +73,10 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
 }
 
 impl JwtOptions {
-    /// Reads the keys.
+    /// Reads the key files and builds the JWT signer and verifier.
     ///
     /// # Errors
-    /// Which file or option is wrong, and how; nothing of a key's content.
+    /// Returns a message that names the invalid file or option. It never includes key material.
     pub(crate) fn load(&self) -> Result<Jwt, String> {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))

@@ -1,4 +1,4 @@
-//! Flags that say who a member is and which cluster it begins with: the server has them, and so has `restore`.
+//! Flags that identify a member and its initial cluster. The server and `restore` share them.
 
 use super::error::ArgsError;
 use super::url::{HttpUrl, NamedUrl, joined};
@@ -6,10 +6,10 @@ use gatehouse::config::{Member, cluster_id};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Members of one cluster: raft sends every entry to each of them.
+/// Maximum number of members in `--initial-cluster`. Raft sends every entry to each member.
 const MEMBERS_MAX: usize = 9;
 
-/// Who the member is, and who the others are.
+/// Flags for the member's name, its data directory and the initial cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct ClusterArgs {
     /// Name of this member.
@@ -51,44 +51,44 @@ pub(super) struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// What the member is called.
+    /// Returns the member's name.
     ///
     /// # Errors
-    /// [`ArgsError`] for a name that cannot be one.
+    /// Returns an [`ArgsError`] if the name is empty or contains a forbidden character.
     pub(super) fn name(&self) -> Result<&str, ArgsError> {
         let misplaced = |c: char| c.is_control() || "/\\,=".contains(c);
         if self.name.is_empty() || self.name.contains(misplaced) {
-            // It is part of a path, of --initial-cluster and of log lines.
+            // The name is used in a path, in `--initial-cluster` and in log lines.
             let reason = "must not be empty, and no '/', '\\', ',', '=' or control character may stand in it";
             return Err(ArgsError::new("name", self.name.escape_default(), reason));
         }
         Ok(&self.name)
     }
 
-    /// Where its data lies.
+    /// Returns the path of the data directory, which defaults to `NAME.etcd`.
     pub(super) fn data_dir(&self) -> PathBuf {
         let default = || PathBuf::from(format!("{}.etcd", self.name));
         self.data_dir.clone().unwrap_or_else(default)
     }
 
-    /// Every URL at which a member is reached by others.
+    /// Returns this member's advertised peer URLs and all URLs in `--initial-cluster`.
     pub(super) fn peer_urls(&self) -> impl Iterator<Item = &HttpUrl> {
         let listed = self.initial_cluster.iter().flatten();
         let own = self.initial_advertise_peer_urls.iter();
         own.chain(listed.map(|member| &member.url))
     }
 
-    /// The cluster's id and this member's.
+    /// Returns the cluster id and this member's id.
     pub(super) fn ids(&self, members: &[Member]) -> (u64, u64) {
         let token = &self.initial_cluster_token;
         let own = member(&self.name, &self.initial_advertise_peer_urls, token);
         (cluster_id(members, token), own.id)
     }
 
-    /// All members by id.
+    /// Returns the members of the initial cluster, sorted by id.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(super) fn members(&self) -> Result<Vec<Member>, ArgsError> {
         let mut own = self.initial_advertise_peer_urls.clone();
         own.sort_unstable();
@@ -129,7 +129,8 @@ impl ClusterArgs {
     }
 }
 
-/// A member. All others must see its URLs in one order, in whatever order they are given, since the first gives it its id.
+/// Builds a member from its peer URLs. The URLs are sorted because the first one determines the member id, which all
+/// members must compute alike.
 fn member(name: &str, urls: &[HttpUrl], cluster_token: &str) -> Member {
     let mut urls: Vec<&HttpUrl> = urls.iter().collect();
     urls.sort_unstable();

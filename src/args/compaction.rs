@@ -1,4 +1,4 @@
-//! Flags about compaction that nobody has to ask for, as etcd has them.
+//! Flags for automatic compaction, with the same meaning as in etcd.
 
 use super::duration::duration;
 use super::error::ArgsError;
@@ -6,14 +6,14 @@ use clap::ValueEnum;
 use gatehouse::config::Retention;
 use std::time::Duration;
 
-/// Shortest time that can be kept: the revision is looked at ten times in it.
+/// Minimum retention period. The current revision is sampled ten times per period.
 const RETENTION_MIN: Duration = Duration::from_millis(1);
 
-/// What is kept of the past of keys.
+/// Flags that set how much key history automatic compaction retains.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct CompactionArgs {
-    /// How much history of keys is kept. By time: hours, or a duration such as 5m or 1h30m. By revision: a number of revisions. 0
-    /// keeps everything.
+    /// Amount of key history to keep. In periodic mode: hours, or a duration such as 5m or 1h30m. In revision mode: a
+    /// number of revisions. 0 keeps everything.
     #[arg(
         long,
         env = "ETCD_AUTO_COMPACTION_RETENTION",
@@ -23,12 +23,12 @@ pub(super) struct CompactionArgs {
     )]
     auto_compaction_retention: String,
 
-    /// What --auto-compaction-retention counts.
+    /// Whether --auto-compaction-retention is a time or a number of revisions.
     #[arg(long, env = "ETCD_AUTO_COMPACTION_MODE", default_value = "periodic")]
     auto_compaction_mode: Mode,
 }
 
-/// What a retention counts.
+/// Value of `--auto-compaction-mode`: whether history is retained by time or by number of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Mode {
     /// Keep the history of a period of time.
@@ -38,10 +38,10 @@ enum Mode {
 }
 
 impl CompactionArgs {
-    /// What was asked for.
+    /// Returns the retention policy that the flags select.
     ///
     /// # Errors
-    /// [`ArgsError`] where the retention does not fit the mode.
+    /// Returns an [`ArgsError`] if the retention value is invalid for the mode.
     pub(super) fn retention(&self) -> Result<Retention, ArgsError> {
         let text = self.auto_compaction_retention.as_str();
         let retention = match self.auto_compaction_mode {
@@ -53,7 +53,7 @@ impl CompactionArgs {
 }
 
 fn time(text: &str) -> Result<Retention, String> {
-    // A number alone means hours.
+    // A number without a unit means hours.
     let is_number = text.parse::<i64>().is_ok_and(|hours| hours >= 0);
     let time = if is_number {
         duration(&format!("{text}h"))

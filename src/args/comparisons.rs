@@ -1,10 +1,10 @@
-//! Flags about comparing the data of members.
+//! Flags for corruption checks, which compare the data of members.
 
 use super::duration::duration;
 use gatehouse::config::{COMPARISONS, Comparisons};
 use std::time::Duration;
 
-/// When data is compared.
+/// Flags that schedule corruption checks.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct ComparisonArgs {
     /// Compare this member's data with the other members before serving clients, and stop if it differs from a majority.
@@ -12,14 +12,14 @@ pub(super) struct ComparisonArgs {
           default_value_t = COMPARISONS.at_start, default_missing_value = "true", action = clap::ArgAction::Set)]
     initial_corrupt_check: bool,
 
-    /// How often the leader compares the data of all members; it raises the CORRUPT alarm if they differ; 0s for never
-    /// [default: 1m].
+    /// Interval at which the leader compares the data of all members and raises the CORRUPT alarm if they differ; 0s
+    /// for never [default: 1m].
     #[arg(long, env = "ETCD_CORRUPT_CHECK_TIME", value_name = "TIME", value_parser = duration)]
     corrupt_check_time: Option<Duration>,
 }
 
 impl ComparisonArgs {
-    /// What was asked for, or the defaults.
+    /// Returns the schedule of corruption checks that the flags select.
     pub(super) fn comparisons(&self) -> Comparisons {
         Comparisons {
             at_start: self.initial_corrupt_check,

@@ -1,8 +1,8 @@
-//! Times as etcd takes them: `1h30m`, `1.5h`, `300ms`.
+//! Parses durations in etcd's (Go's) syntax, such as `1h30m`, `1.5h` and `300ms`.
 
 use std::time::Duration;
 
-/// Units and their length in nanoseconds; `ms` before `m`, with which it begins.
+/// Duration units and their length in nanoseconds. `ms` comes before `m`, because units are matched by prefix.
 const UNITS: [(&str, u128); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -14,13 +14,13 @@ const UNITS: [(&str, u128); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Digits behind a decimal point that matter: an hour has no more nanoseconds.
+/// Maximum number of decimal places that are used. Further digits are below one nanosecond, even for hours.
 const DECIMALS_MAX: usize = 13;
 
-/// Reads a time. Beyond etcd's own form, words are taken that people use: `2days`, `1h 30min`.
+/// Parses a duration in Go's syntax, or in a longer form such as `2days` or `1h 30min`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the reason if the text is not a duration or the duration is too long.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let words = || {
         humantime::parse_duration(text)
@@ -30,14 +30,14 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let nanos = as_go(text)
         .or_else(words)
         .ok_or("must be a time, as 1h30m, 1.5h or 300ms")?;
-    // As many as etcd can count: 292 years.
+    // Like etcd, accept at most `i64::MAX` nanoseconds, which is 292 years.
     match i64::try_from(nanos) {
         Ok(nanos) => Ok(Duration::from_nanos(nanos.unsigned_abs())),
         Err(_) => Err("is too long".to_owned()),
     }
 }
 
-/// The nanoseconds of a time in etcd's own form.
+/// Parses a duration in Go's syntax into nanoseconds.
 fn as_go(text: &str) -> Option<u128> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
@@ -51,7 +51,7 @@ fn as_go(text: &str) -> Option<u128> {
     nanos
 }
 
-/// The nanoseconds of the first number with its unit, and what stands behind them.
+/// Parses the leading number and unit of a duration. Returns their value in nanoseconds and the remaining text.
 fn first_part(text: &str) -> Option<(u128, &str)> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, rest) = text.split_at(end);

@@ -1,8 +1,8 @@
-//! A flag that does not fit.
+//! The error type for invalid flag values.
 
 use std::fmt;
 
-/// Flags that do not fit together, or a value that does not fit this version. Names the flag and the value.
+/// Error for a flag whose value is invalid or conflicts with another flag. It names the flag, the value and the reason.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid value '{value}' for '--{flag}': {reason}")]
 pub(crate) struct ArgsError {
@@ -23,7 +23,7 @@ impl ArgsError {
             reason: reason.into(),
         }
     }
-    /// Which flag.
+    /// Returns the name of the invalid flag, without dashes.
     pub(crate) fn flag(&self) -> &'static str {
         self.flag
     }

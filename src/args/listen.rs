@@ -1,4 +1,4 @@
-//! Flags that say where a member listens, and where its clients find it.
+//! Flags for a member's listen addresses and advertised client URLs.
 
 use super::cluster::ClusterArgs;
 use super::error::ArgsError;
@@ -37,23 +37,23 @@ pub(super) struct ListenArgs {
     listen_peer_urls: Vec<HttpUrl>,
 }
 
-/// Where a member is found.
+/// Validated network endpoints of a member: listen addresses, advertised URLs and certificates.
 pub(super) struct Places {
     pub(super) clients: ByScheme,
     pub(super) peers: ByScheme,
-    /// Certificates for clients and for other members, where URLs ask for them.
+    /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
     pub(super) tls: [Option<Certificates>; 2],
-    /// Whether the other members are reached over TLS.
+    /// Whether this member connects to its peers over TLS.
     pub(super) reaches_secured: bool,
-    /// What clients are told, and other members say of this one.
+    /// Client URLs that this member advertises to clients and peers.
     pub(super) advertised: Vec<String>,
 }
 
 impl ListenArgs {
-    /// All that was said of places.
+    /// Validates the URL flags and returns the member's endpoints.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(super) fn places(&self, cluster: &ClusterArgs, tls: &TlsArgs) -> Result<Places, ArgsError> {
         let clients = self.listen_client_urls.as_deref().unwrap_or_default();
         let advertised = self.advertise_client_urls.as_deref().unwrap_or_default();
@@ -85,7 +85,7 @@ impl ListenArgs {
             return Ok((vec![default], Vec::new()));
         };
         if self.advertise_client_urls.is_none() {
-            // As in etcd: an address to listen at (0.0.0.0, say) is often none to connect to.
+            // etcd requires this too, because clients often cannot connect to a listen address such as 0.0.0.0.
             let reason = "--advertise-client-urls is required when this is given";
             return Err(ArgsError::new("listen-client-urls", joined(urls), reason));
         }

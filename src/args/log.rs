@@ -1,11 +1,11 @@
-//! Flags about the log: how much of it, in which form, and where to.
+//! Flags for the log level, format and outputs.
 
 use clap::ValueEnum;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// What is logged.
+/// Flags that configure logging.
 #[derive(clap::Args, Debug)]
 pub(super) struct LogArgs {
     /// Least severe messages to log.
@@ -17,12 +17,12 @@ pub(super) struct LogArgs {
     )]
     log_level: LogLevel,
 
-    /// As --log-level=debug.
+    /// Same as --log-level=debug.
     #[arg(long, env = "ETCD_DEBUG", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     debug: bool,
 
-    /// Other levels for parts of the server, by etcd's names for them: `auth=DEBUG,raft=WARNING`, or `*` for all.
+    /// Log levels for parts of the server, by etcd's package names: `auth=DEBUG,raft=WARNING`, or `*` for all.
     #[arg(
         long,
         env = "ETCD_LOG_PACKAGE_LEVELS",
@@ -41,7 +41,7 @@ pub(super) struct LogArgs {
     )]
     log_outputs: Vec<LogOutput>,
 
-    /// Form of the log's lines [default: console, and json with --logger=zap].
+    /// Format of log lines [default: console, and json with --logger=zap].
     #[arg(long, env = "ETCD_LOG_FORMAT")]
     log_format: Option<LogFormat>,
 
@@ -50,7 +50,7 @@ pub(super) struct LogArgs {
     logger: Logger,
 }
 
-/// How much is logged.
+/// Minimum severity of the messages that are logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogLevel {
     Trace,
@@ -63,10 +63,10 @@ pub(crate) enum LogLevel {
     Error,
 }
 
-/// Form of a line.
+/// Format of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// Text for people.
+    /// Human-readable text.
     Console,
     /// One JSON object per line, with etcd's field names.
     Json,
@@ -78,41 +78,41 @@ enum Logger {
     Capnslog,
 }
 
-/// Where lines go.
+/// A destination for log lines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LogOutput {
     /// Standard error.
     Stderr,
     /// Standard output.
     Stdout,
-    /// The end of a file.
+    /// A file, to which lines are appended.
     File(PathBuf),
 }
 
-/// The level of a part of the server.
+/// One item of `--log-package-levels`: the log level for one of etcd's package names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PackageLevel {
-    /// The modules of this name; none if etcd's name has no counterpart here.
+    /// The module path that corresponds to etcd's package, or `None` if there is no counterpart.
     target: Option<&'static str>,
     level: LogLevel,
 }
 
-/// What the program needs to know to log.
+/// Validated logging settings: levels, outputs and format.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Log {
-    /// Least severe messages.
+    /// Minimum severity of the messages that are logged.
     pub(crate) level: LogLevel,
-    /// The same for modules, by the beginning of their names; the longest counts.
+    /// Log levels for individual modules, by module path prefix. The longest matching prefix applies.
     pub(crate) targets: Vec<(&'static str, LogLevel)>,
-    /// Each of them once.
+    /// Destinations of the log, without duplicates.
     pub(crate) outputs: Vec<LogOutput>,
     pub(crate) format: LogFormat,
 }
 
-/// All that this server says itself.
+/// Log target prefix that matches all of this server's own messages.
 pub(crate) const SERVER: &str = "gatehouse";
 
-/// Etcd's packages, and the modules that do their work.
+/// Maps etcd's package names to the modules with the same role.
 const PACKAGES: [(&str, &str); 11] = [
     ("*", SERVER),
     ("etcdmain", "gatehouse::program"),
@@ -128,7 +128,7 @@ const PACKAGES: [(&str, &str); 11] = [
 ];
 
 impl LogArgs {
-    /// What was asked for, or the defaults.
+    /// Returns the logging settings that the flags select.
     pub(super) fn log(&self) -> Log {
         let mut outputs = self.log_outputs.clone();
         outputs.sort_unstable();
@@ -158,7 +158,7 @@ impl FromStr for LogOutput {
 
     fn from_str(text: &str) -> Result<LogOutput, Infallible> {
         Ok(match text {
-            // The journal reads what services write there.
+            // The systemd journal captures the standard error of services.
             "default" | "stderr" | "systemd/journal" => LogOutput::Stderr,
             "stdout" => LogOutput::Stdout,
             path => LogOutput::File(path.into()),

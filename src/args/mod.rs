@@ -1,6 +1,8 @@
-//! The command line: etcd's flag names, etcd's `ETCD_*` variables, etcd's defaults. [`given`] brings what was said into one list,
-//! [`table`] knows what becomes of each flag, and [`Args`] has those that work. What was typed becomes [`Settings`] once, here;
-//! nothing further in reads arguments or the environment.
+//! Command-line parsing, with etcd's flag names, `ETCD_*` variables and defaults.
+//!
+//! [`given`] merges flags, variables and the configuration file into one list, [`table`] defines how each of etcd's
+//! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`Settings`] once, here. No
+//! other module of the server reads arguments or the environment.
 
 mod auth_token;
 mod clients;
@@ -42,25 +44,26 @@ use std::path::PathBuf;
 use std::time::Duration;
 pub(crate) use tls::Certificates;
 
-/// Longest election timeout, milliseconds: etcd's bound.
+/// Maximum `--election-timeout`, in milliseconds. The limit is etcd's.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 
-/// Longest `--auth-token-ttl`, seconds: etcd takes any 32-bit number.
+/// Maximum `--auth-token-ttl`, in seconds. etcd accepts any 32-bit number.
 const TOKEN_TTL_SECS_MAX: u64 = u32::MAX as u64;
 
-/// Largest `--max-txn-ops`: a transaction holds up every member for as long as it is applied.
+/// Maximum `--max-txn-ops`. It is limited because a transaction blocks every member while it is applied.
 const TXN_OPS_MAX: u64 = 65_536;
 
-/// Largest `--snapshot-count`: a start reads the whole log.
+/// Maximum `--snapshot-count`. It is limited because a member reads the whole log when it starts.
 const SNAPSHOT_COUNT_MAX: u64 = 100_000_000;
 
-/// Shortest `--watch-progress-notify-interval`: each watch that asks for it is sent a message as often.
+/// Minimum `--watch-progress-notify-interval`. Every watch that requests progress notifications can get a message at
+/// this interval.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
-/// Longest `--watch-progress-notify-interval`.
+/// Maximum `--watch-progress-notify-interval`.
 const PROGRESS_MAX: Duration = Duration::from_hours(24);
 
-/// The quota if nothing is said: etcd's.
+/// Default of `--quota-backend-bytes`, as in etcd.
 const QUOTA_BYTES: u64 = 2 << 30;
 
 /// An etcd-v3-compatible key-value server with authentication.
@@ -73,7 +76,7 @@ const QUOTA_BYTES: u64 = 2 << 30;
     after_long_help = table::others()
 )]
 pub(crate) struct Args {
-    /// What to do instead of serving.
+    /// Subcommand to run instead of the server.
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 
@@ -90,8 +93,8 @@ pub(crate) struct Args {
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_STATE", default_value = "new")]
     initial_cluster_state: ClusterState,
 
-    /// Tokens that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for signed ones. A member
-    /// without the private key verifies tokens but issues none.
+    /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
+    /// JWTs. A member without the private key verifies tokens but issues none.
     #[arg(
         long,
         env = "ETCD_AUTH_TOKEN",
@@ -100,7 +103,7 @@ pub(crate) struct Args {
     )]
     auth_token: AuthToken,
 
-    /// How long simple tokens live after their last use, seconds.
+    /// Lifetime of a simple token after its last use, seconds.
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", value_name = "SECONDS", default_value_t = TOKEN_TTL.as_secs(),
           value_parser = clap::value_parser!(u64).range(1..=TOKEN_TTL_SECS_MAX))]
     auth_token_ttl: u64,
@@ -120,12 +123,12 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(5..=ELECTION_TIMEOUT_MS_MAX))]
     election_timeout: u64,
 
-    /// Most operations in one transaction.
+    /// Maximum number of operations in one transaction.
     #[arg(long, env = "ETCD_MAX_TXN_OPS", value_name = "COUNT", default_value_t = 128,
           value_parser = RangedU64ValueParser::<usize>::new().range(1..=TXN_OPS_MAX))]
     max_txn_ops: usize,
 
-    /// Largest request, bytes.
+    /// Maximum size of a request, in bytes.
     #[arg(long, env = "ETCD_MAX_REQUEST_BYTES", value_name = "BYTES", default_value_t = 1_572_864,
           value_parser = RangedU64ValueParser::<usize>::new().range(1024..=REQUEST_BYTES_MAX as u64))]
     max_request_bytes: usize,
@@ -135,8 +138,8 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(1..=SNAPSHOT_COUNT_MAX))]
     snapshot_count: u64,
 
-    /// Most bytes of keys and values, including old versions; beyond it, writes are refused. 0 for 2 GiB, below 0 for
-    /// no limit.
+    /// Maximum size of keys and values in bytes, including old versions; beyond it, writes are refused. 0 for 2 GiB,
+    /// below 0 for no limit.
     #[arg(
         long,
         env = "ETCD_QUOTA_BACKEND_BYTES",
@@ -161,8 +164,8 @@ pub(crate) struct Args {
     #[command(flatten)]
     tls: tls::TlsArgs,
 
-    /// When the permission for a watch is checked: at every auth change, which ends watches that are no longer allowed,
-    /// or only when it is created, as in etcd.
+    /// Point at which the permission for a watch is checked: at every auth change, which ends watches that are no
+    /// longer allowed, or only when the watch is created, as in etcd.
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
     watch_auth: WatchAuth,
 
@@ -183,65 +186,67 @@ pub(crate) struct Args {
     log: LogArgs,
 }
 
-/// What has done its work when the other flags are read.
+/// Flags that are handled before the other flags are parsed. They are declared here so that clap accepts and documents
+/// them.
 #[derive(clap::Args, Debug)]
 struct ReadBefore {
     /// Configuration file in etcd's format (YAML); replaces all flags and variables.
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]
     config_file: Option<PathBuf>,
 
-    /// Features by their names, as `InitialCorruptCheck=true`, comma-separated.
+    /// Features to switch on or off, comma-separated, such as `InitialCorruptCheck=true`.
     #[arg(long, env = "ETCD_FEATURE_GATES", value_name = "FEATURES")]
     feature_gates: Option<String>,
 }
 
-/// Whether the cluster is being created.
+/// Value of `--initial-cluster-state`: whether the member starts a new cluster or joins an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ClusterState {
     /// Start a new cluster, or restart one of its members.
     New,
-    /// The member joins others that run already.
+    /// Join a cluster that is already running.
     Existing,
 }
 
-/// When the right to a watch is decided.
+/// Value of `--watch-auth`: the points at which the permission for a watch is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum WatchAuth {
-    /// At every change of auth.
+    /// Check the permission at every auth change.
     Changes,
-    /// When it is created.
+    /// Check the permission only when the watch is created.
     Create,
 }
 
-/// What the server needs, validated.
+/// Validated settings of the server, built from the flags.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// How the member runs.
+    /// Configuration of the member.
     pub(crate) config: Config,
     pub(crate) extras: Extras,
-    /// Which tokens logins get.
+    /// Kind of token that logins return.
     pub(crate) auth_token: AuthToken,
-    /// Certificates for clients and for other members, where URLs ask for them.
+    /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
     pub(crate) tls: [Option<Certificates>; 2],
-    /// Revocation lists for clients and for other members.
+    /// Certificate revocation lists for client and for peer connections, in that order.
     pub(crate) revoked: [Option<PathBuf>; 2],
-    /// Whether the other members are reached over TLS.
+    /// Whether this member connects to its peers over TLS.
     pub(crate) reaches_secured: bool,
-    /// What is spoken with both.
+    /// TLS versions and cipher suites for both client and peer connections.
     pub(crate) tls_rules: TlsRules,
-    /// Where its data lies.
+    /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
-    /// What is logged, and where.
+    /// Log level, format and outputs.
     pub(crate) log: Log,
-    /// Flags that promise encryption where nothing is encrypted.
+    /// TLS flags that were given but have no effect, because no URL uses `https://`.
     pub(crate) unused: Vec<&'static str>,
 }
 
 impl Args {
-    /// What the server needs, from what was typed. `cpus` is how many passwords may be hashed at a time.
+    /// Validates the flags and builds the server's settings. `cpus` is the number of passwords that may be hashed
+    /// concurrently.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self, cpus: usize) -> Result<Settings, ArgsError> {
         let name = self.cluster.name()?.to_owned();
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
@@ -260,7 +265,7 @@ impl Args {
         let [clients, peers] = &places.tls;
         let unused = self.tls.unused(clients.is_some(), peers.is_some());
         let secured = clients.is_some();
-        // Where it joins, only the cluster knows them.
+        // A joining member learns both ids from the cluster.
         let (cluster_id, member_id) = match self.initial_cluster_state {
             ClusterState::New => self.cluster.ids(&members),
             ClusterState::Existing => (0, 0),
@@ -315,7 +320,7 @@ impl Args {
         })
     }
 
-    /// What goes beyond the [`Config`], but for places to listen at.
+    /// Builds the settings that are not part of [`Config`], except for listen addresses and HTTP options.
     fn extras(&self) -> Result<Extras, ArgsError> {
         let mut extras = Extras::default();
         extras.clients = self.clients.rules();

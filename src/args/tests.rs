@@ -1,4 +1,4 @@
-//! What is typed and what becomes of it.
+//! Tests of flag parsing and validation.
 
 use super::*;
 use gatehouse::config::{Comparisons, Member, Retention};
@@ -11,7 +11,7 @@ fn parse(flags: &str) -> Result<Settings, String> {
     settings.map_err(|error| read.given.misfit(&error).to_string())
 }
 
-/// The first line of the message, which is the one that counts.
+/// Returns the first line of the error message for invalid `flags`.
 fn refusal(flags: &str) -> String {
     let message = parse(flags).expect_err(flags);
     message
@@ -309,7 +309,7 @@ fn a_backup_is_looked_at_or_restored_instead_of_serving() {
     let restore = args.settings().unwrap();
     let (file, data_dir) = (restore.file, restore.data_dir);
     assert_eq!((file, data_dir), ("a.db".into(), "b.etcd".into()));
-    // The member that is made is the one that starts.
+    // `restore` must compute the same ids and members as a server that starts with the same flags.
     let config = parse_flags(cluster).config;
     let new = restore.member;
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Flags about certificates, for clients and for other members.
+//! TLS flags for client and peer connections.
 
 use super::error::ArgsError;
 use super::url::HttpUrl;
@@ -6,26 +6,26 @@ use clap::ValueEnum;
 use gatehouse::platform::{TlsFiles, TlsRules};
 use std::path::PathBuf;
 
-/// Longest `--self-signed-cert-validity`, years.
+/// Maximum `--self-signed-cert-validity`, in years.
 const SELF_MADE_YEARS_MAX: i64 = 100;
 
-/// Where the certificate of one side comes from.
+/// Source of the certificate for client or peer connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Certificates {
-    /// From files.
+    /// The certificate and key are read from files.
     Files(TlsFiles),
-    /// The member makes it.
+    /// The member generates a self-signed certificate.
     SelfMade {
-        /// Names and addresses at which the member is reached.
+        /// Host names and IP addresses to include in the certificate.
         hosts: Vec<String>,
-        /// How long it is good.
+        /// Validity of the certificate, in years.
         years: u32,
-        /// Authority whose certificates the other side must have.
+        /// CA that must have signed the other side's certificate.
         authority: Option<PathBuf>,
     },
 }
 
-/// Certificates and keys, in PEM.
+/// TLS flags: certificate and key files in PEM format, versions and cipher suites.
 #[derive(clap::Args, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TlsArgs {
     /// Server certificate for clients, with intermediate certificates; a renewed file is read without a restart.
@@ -50,7 +50,7 @@ pub(crate) struct TlsArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     auto_tls: bool,
 
-    /// A client without a token is the user in the common name of its certificate.
+    /// Authenticate a client that sends no token as the user named by the common name (CN) of its certificate.
     #[arg(long, env = "ETCD_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub(crate) client_cert_auth: bool,
@@ -71,7 +71,7 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
 
-    /// As in etcd; members always check each other's certificates.
+    /// Accepted for compatibility with etcd; members always check each other's certificates.
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_client_cert_auth: bool,
@@ -105,8 +105,8 @@ pub(crate) struct TlsArgs {
     )]
     tls_max_version: TlsVersion,
 
-    /// Cipher suites of TLS 1.2, comma-separated [default: all with forward secrecy and authenticated encryption; there are no
-    /// others].
+    /// Cipher suites of TLS 1.2, comma-separated [default: all supported ones, which have forward secrecy and
+    /// authenticated encryption].
     #[arg(
         long,
         env = "ETCD_CIPHER_SUITES",
@@ -116,7 +116,7 @@ pub(crate) struct TlsArgs {
     cipher_suites: Vec<String>,
 }
 
-/// A version of TLS.
+/// A TLS protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum TlsVersion {
     #[value(name = "TLS1.2")]
@@ -126,10 +126,11 @@ enum TlsVersion {
 }
 
 impl TlsArgs {
-    /// What clients need; `https` says whether their URLs, `urls`, ask for it.
+    /// Returns the certificate source for client connections. `urls` are the client URLs, and `https` says whether they
+    /// use TLS.
     ///
     /// # Errors
-    /// The flag that is missing.
+    /// Returns an error if a required flag is missing.
     pub(super) fn clients(
         &self,
         https: bool,
@@ -155,11 +156,11 @@ impl TlsArgs {
         )
     }
 
-    /// What other members need. Members without an authority cannot tell each other from strangers, and do without one only where
-    /// that is asked for.
+    /// Returns the certificate source for peer connections. A CA is required unless `--peer-auto-tls` is given, because
+    /// members cannot authenticate each other without one.
     ///
     /// # Errors
-    /// The flag that is missing, or contradicts another.
+    /// Returns an error if a required flag is missing or two flags conflict.
     pub(super) fn peers(
         &self,
         https: bool,
@@ -186,15 +187,15 @@ impl TlsArgs {
         files(https, certificate, key, &self.peer_trusted_ca_file)
     }
 
-    /// The revocation lists for clients, and for other members.
+    /// Returns the certificate revocation lists for client and for peer connections, in that order.
     pub(super) fn revoked(&self) -> [Option<PathBuf>; 2] {
         [self.client_crl_file.clone(), self.peer_crl_file.clone()]
     }
 
-    /// What is spoken with clients and other members.
+    /// Returns the TLS versions and cipher suites for client and peer connections.
     ///
     /// # Errors
-    /// There would be no version left.
+    /// Returns an error if `--tls-min-version` is higher than `--tls-max-version`.
     pub(super) fn rules(&self) -> Result<TlsRules, ArgsError> {
         let (min, max) = (self.tls_min_version, self.tls_max_version);
         if min > max {
@@ -211,7 +212,7 @@ impl TlsArgs {
         })
     }
 
-    /// Flags that are given and do nothing, because neither clients nor members speak TLS.
+    /// Returns the TLS flags that were given but have no effect. `clients` and `peers` say whether each side uses TLS.
     pub(super) fn unused(&self, clients: bool, peers: bool) -> Vec<&'static str> {
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
@@ -247,13 +248,14 @@ impl TlsArgs {
     }
 }
 
-/// What is wrong with the file that a flag names.
+/// Builds the error for a flag whose value is a file path.
 fn given(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
     let file = file.as_ref().map(|file| file.display().to_string());
     ArgsError::new(flag, file.unwrap_or_default(), reason)
 }
 
-/// The files of one side; each needed flag comes with its name.
+/// Returns the certificate files for client or peer connections. The certificate and the key come with their flag
+/// names, for error messages.
 fn files(
     https: bool,
     certificate: (&'static str, &Option<PathBuf>),
@@ -261,7 +263,7 @@ fn files(
     authority: &Option<PathBuf>,
 ) -> Result<Option<Certificates>, ArgsError> {
     if !https {
-        // As in etcd, where certificates without https:// are unused.
+        // As in etcd, certificate flags are ignored unless a URL uses `https://`.
         return Ok(None);
     }
     let needed = |(flag, path): (&'static str, &Option<PathBuf>)| {

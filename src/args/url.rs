@@ -1,11 +1,11 @@
-//! URLs as flags take them.
+//! Parses and validates URLs in flag values.
 
 use super::error::ArgsError;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
-/// Values as they are typed: comma-separated.
+/// Joins values with commas, as they are written in a flag.
 pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
     values
         .iter()
@@ -14,10 +14,11 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// Addresses to listen at as the certificates say, and those to listen at without TLS although there are certificates.
+/// Listen addresses in two groups. The first uses TLS if any URL is `https://`, and is plain otherwise. The second
+/// holds the plain addresses that exist alongside TLS ones.
 pub(super) type ByScheme = (Vec<SocketAddr>, Vec<SocketAddr>);
 
-/// Addresses to listen at, by the URLs' schemes.
+/// Converts listen URLs to socket addresses, grouped by scheme.
 pub(super) fn by_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<ByScheme, ArgsError> {
     let (secure, plain): (Vec<_>, Vec<_>) = urls.iter().cloned().partition(|url| url.secure);
     let (secure, plain) = (addresses(flag, &secure)?, addresses(flag, &plain)?);
@@ -27,7 +28,8 @@ pub(super) fn by_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<ByScheme
     })
 }
 
-/// Whether the URLs say https; they must agree, since a member is reached with TLS or without.
+/// Returns whether the URLs use `https://`. Mixed schemes are an error, because members are reached either with TLS or
+/// without.
 pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
     let secure = urls.iter().filter(|url| url.secure).count();
     if secure != 0 && secure != urls.len() {
@@ -37,7 +39,8 @@ pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, A
     Ok(secure != 0)
 }
 
-/// Addresses to listen at. Names are not looked up, as in etcd: a listener must not depend on a name server.
+/// Converts listen URLs to socket addresses. As in etcd, host names are not resolved, so that a listener never depends
+/// on DNS.
 pub(super) fn addresses(
     flag: &'static str,
     urls: &[HttpUrl],
@@ -56,18 +59,18 @@ pub(super) fn addresses(
     urls.iter().map(address).collect()
 }
 
-/// `http://host:port` or `https://host:port`, and nothing after it.
+/// A URL of the form `http://host:port` or `https://host:port`, without a path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HttpUrl {
-    /// Whether it is `https`.
+    /// Whether the scheme is `https`.
     pub(super) secure: bool,
-    /// A name, an IPv4 address, or an IPv6 address in brackets.
+    /// Host name, IPv4 address, or IPv6 address in brackets.
     pub(super) host: String,
     pub(super) port: u16,
 }
 
 impl HttpUrl {
-    /// Host and port.
+    /// Returns `host:port`.
     pub(super) fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
@@ -114,7 +117,7 @@ impl FromStr for HttpUrl {
     }
 }
 
-/// `name=URL`: one member.
+/// One item of `--initial-cluster`: a member name and a peer URL, written as `name=URL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NamedUrl {
     pub(super) name: String,

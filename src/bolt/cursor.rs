@@ -1,4 +1,4 @@
-//! The rows of a bucket, in order. All buckets are rows of one that has no name.
+//! Cursor over the rows of a bucket, in key order. The buckets themselves are the rows of an unnamed root bucket.
 
 use super::database::{Bucket, Database, Page};
 use super::error::BoltError;
@@ -6,42 +6,42 @@ use super::page::{HEAD_BYTES, Head, Kind, LeafElement, child, number_u64};
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
-/// Bytes of a bucket's value before the page that may lie in it.
+/// Size in bytes of the header of a bucket's value, which precedes the inline page if there is one.
 const BUCKET_BYTES: usize = 16;
 
-/// A key and its value.
+/// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The key.
     pub key: Bytes,
-    /// Its value.
+    /// The value stored under the key.
     pub value: Value,
 }
 
-/// What stands under a key.
+/// The value of a row in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// Bytes.
+    /// A plain byte string.
     Bytes(Bytes),
-    /// A bucket of its own.
+    /// A nested bucket.
     Bucket(Bucket),
 }
 
-/// A place between two rows of a bucket. It holds one page for each level of the tree.
+/// Cursor over the rows of a bucket, in key order. It holds one page per level of the tree in memory.
 #[derive(Debug)]
 pub struct Cursor {
-    /// Not looked into yet.
+    /// The bucket to iterate over, until the first call of `next` loads its root page.
     begin: Option<Bucket>,
-    /// From the tree's root to a leaf, each with the element that comes next.
+    /// Pages from the root to the current leaf, each with the index of its next element.
     path: Vec<(Page, usize)>,
-    /// Pages that were visited.
+    /// Number of pages visited so far, used to detect cycles.
     visited: u64,
-    /// Key of the row before.
+    /// Key of the previous row, used to check the key order.
     before: Option<Bytes>,
 }
 
 impl Cursor {
-    /// Before the first row.
+    /// Creates a cursor positioned before the first row of `bucket`.
     pub fn new(bucket: Bucket) -> Cursor {
         Cursor {
             begin: Some(bucket),
@@ -51,10 +51,11 @@ impl Cursor {
         }
     }
 
-    /// The next row; `None` behind the last.
+    /// Returns the next row, or `None` after the last one.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Damaged`]; there is nothing to be had of the bucket then.
+    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page. The rest of the
+    /// bucket is then unreadable.
     pub fn next<F: Read + Seek>(
         &mut self,
         database: &mut Database<F>,
@@ -96,7 +97,7 @@ impl Cursor {
         let page = database.page(number)?;
         self.visited += 1 + u64::from(page.head.overflow);
         if self.visited > database.pages() {
-            // Each page belongs to one place, so that a sound tree has no more of them than the file.
+            // In a valid tree each page has one parent, so the tree cannot have more pages than the file.
             let what = "is reached twice";
             return Err(BoltError::Damaged { page: number, what });
         }
@@ -106,10 +107,10 @@ impl Cursor {
 }
 
 impl<F: Read + Seek> Database<F> {
-    /// The buckets by name, in order.
+    /// Returns the top-level buckets with their names, sorted by name.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Damaged`].
+    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page.
     pub fn buckets(&mut self) -> Result<Vec<(Bytes, Bucket)>, BoltError> {
         let root = self.root();
         let mut cursor = Cursor::new(Bucket::Tree(root));
@@ -142,7 +143,7 @@ fn row(page: &Bytes, at: usize) -> Option<Row> {
 
 fn inline(bytes: Bytes) -> Result<Page, BoltError> {
     let head = bytes.first_chunk::<HEAD_BYTES>().and_then(Head::parse);
-    // A page that has no place of its own can name no other.
+    // An inline page has no page number and cannot have children.
     let head = head.filter(|head| head.kind == Kind::Leaf && head.number == 0);
     let what = "is said to lie in a row, and does not";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;

@@ -1,4 +1,4 @@
-//! A file that is read, page by page.
+//! Page-level read access to a bbolt file.
 
 use super::error::BoltError;
 use super::meta::{META_BYTES, Meta, PAGE_SIZES};
@@ -6,22 +6,23 @@ use super::page::{HEAD_BYTES, Head, Kind};
 use bytes::Bytes;
 use std::io::{Read, Seek, SeekFrom};
 
-/// Longest page that is read, bytes, with those that it goes on in: far above one with the largest value that etcd takes.
+/// Maximum size in bytes of a page with its overflow pages. It is far above what the largest value that etcd accepts
+/// needs.
 const PAGE_BYTES_MAX: u64 = 1 << 30;
 
-/// A file, as of its newest commit.
+/// A bbolt file opened for reading, as of its latest commit.
 #[derive(Debug)]
 pub struct Database<F> {
     file: F,
     meta: Meta,
 }
 
-/// Where the rows of a bucket are.
+/// Location of the rows of a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bucket {
-    /// In the tree that begins with this page.
+    /// The rows are in the tree with this root page.
     Tree(u64),
-    /// In this page, which lies in the bucket's own value.
+    /// The rows are in this page, which is stored inline in the bucket's value.
     Inline(Bytes),
 }
 
@@ -29,18 +30,19 @@ pub enum Bucket {
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     pub(super) head: Head,
-    /// With its head.
+    /// The raw page, including its header.
     pub(super) bytes: Bytes,
 }
 
 impl<F: Read + Seek> Database<F> {
-    /// Looks at the first pages of `file`, whose first `length` bytes are the database.
+    /// Opens `file`, whose first `length` bytes are the database, and reads its meta pages.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Foreign`], [`BoltError::CutShort`].
+    /// Returns [`BoltError::Failed`] on an I/O error, [`BoltError::Foreign`] if neither meta page is valid, and
+    /// [`BoltError::CutShort`] if the file is truncated.
     pub fn open(mut file: F, length: u64) -> Result<Database<F>, BoltError> {
         let first = meta_at(&mut file, length, 0)?;
-        // Where the second page begins, only the first one says.
+        // The offset of the second meta page is the page size. If the first meta page is invalid, try every size.
         let places = PAGE_SIZES.into_iter();
         let places = places.filter(|size| first.is_none_or(|first| first.page_size == *size));
         let mut second = None;
@@ -59,22 +61,22 @@ impl<F: Read + Seek> Database<F> {
         Ok(Database { file, meta })
     }
 
-    /// Bytes of all pages. The file may be longer: it grows ahead of what is written.
+    /// Returns the total size of all pages in bytes. The file may be longer, because bbolt preallocates space.
     pub fn bytes(&self) -> u64 {
         self.meta.pages * self.meta.page_size
     }
 
-    /// Pages of all kinds.
+    /// Returns the number of pages of all kinds.
     pub(super) fn pages(&self) -> u64 {
         self.meta.pages
     }
 
-    /// The tree of buckets.
+    /// Returns the root page of the tree of buckets.
     pub(super) fn root(&self) -> u64 {
         self.meta.root
     }
 
-    /// Reads a branch or leaf page, with those that it goes on in.
+    /// Reads a branch or leaf page together with its overflow pages.
     pub(super) fn page(&mut self, number: u64) -> Result<Page, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
@@ -107,7 +109,7 @@ impl<F: Read + Seek> Database<F> {
     }
 }
 
-/// The meta page that begins at `place`, if there is a whole one.
+/// Reads the meta page at offset `place`. Returns `None` if there is no valid one.
 fn meta_at(
     file: &mut (impl Read + Seek),
     length: u64,

@@ -1,30 +1,30 @@
-//! Why a file cannot be read.
+//! Error type of the bbolt reader.
 
 use std::io;
 
-/// Why a file cannot be read.
+/// An error from reading a bbolt file.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
-    /// The source failed.
+    /// Reading from the underlying source failed.
     #[error("cannot read it: {0}")]
     Failed(#[from] io::Error),
-    /// It is something else.
+    /// The file is not a bbolt database.
     #[error("it is no database of bbolt")]
     Foreign,
-    /// Its end is missing.
+    /// The file is truncated.
     #[error("it is cut short: it has {found} bytes of {expected}")]
     CutShort {
-        /// Bytes that are there.
+        /// Actual length in bytes.
         found: u64,
-        /// Bytes that its pages take.
+        /// Length in bytes that the meta page requires.
         expected: u64,
     },
-    /// It contradicts itself.
+    /// A page is invalid or inconsistent with the rest of the file.
     #[error("it is damaged: page {page} {what}")]
     Damaged {
-        /// Where.
+        /// Number of the damaged page.
         page: u64,
-        /// What is wrong with that page.
+        /// Description of the damage, worded to follow "page N".
         what: &'static str,
     },
 }

@@ -1,17 +1,18 @@
-//! The first two pages. Each commit writes one of them, in turn, so that the other one still counts if the write is torn.
+//! The two meta pages at the start of a bbolt file. Commits write them alternately, so one stays valid if a write is
+//! torn.
 
 use super::page::{HEAD_BYTES, Head, Kind, number_u32, number_u64};
 
-/// Bytes of a meta page that mean something.
+/// Number of bytes in use at the start of a meta page.
 pub(super) const META_BYTES: usize = HEAD_BYTES + 64;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
 
-/// In the place of a page number: free pages are found by looking at all others.
+/// Freelist page number meaning that no freelist is stored. bbolt then finds the free pages by scanning.
 const NO_FREELIST: u64 = u64::MAX;
 
-/// Sizes of pages that there can be, bytes.
+/// Supported page sizes in bytes.
 pub(super) const PAGE_SIZES: [u64; 15] = {
     let mut sizes = [1024; 15];
     let mut at = 1;
@@ -22,21 +23,21 @@ pub(super) const PAGE_SIZES: [u64; 15] = {
     sizes
 };
 
-/// What a meta page says.
+/// The decoded fields of a bbolt meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Meta {
-    /// Bytes of each page.
+    /// Page size in bytes.
     pub(super) page_size: u64,
-    /// Where the tree of buckets begins.
+    /// Root page of the tree of buckets.
     pub(super) root: u64,
-    /// How many pages there are, free ones included.
+    /// Number of pages in the file, including free ones.
     pub(super) pages: u64,
-    /// Number of the commit that wrote it.
+    /// Transaction id of the commit that wrote this meta page.
     pub(super) commit: u64,
 }
 
 impl Meta {
-    /// Reads what a page begins with; `None` if that is no whole meta page.
+    /// Parses the start of a page. Returns `None` if it is not a valid meta page.
     pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<Meta> {
         let fields = &bytes[HEAD_BYTES..];
         let known = number_u32(fields, 0) == MAGIC
@@ -51,7 +52,7 @@ impl Meta {
         (known && PAGE_SIZES.contains(&meta.page_size)).then_some(meta)
     }
 
-    /// The whole page of this number.
+    /// Encodes this meta page as a full page with the given page number.
     pub(super) fn page(&self, number: u64) -> Vec<u8> {
         let head = Head {
             number,
@@ -65,7 +66,7 @@ impl Meta {
         let size = u32::try_from(self.page_size).expect("one of the sizes that there can be");
         page.extend(size.to_le_bytes());
         page.extend(0_u32.to_le_bytes());
-        // The tree of buckets is a bucket too, and each has a counter, which nobody here uses.
+        // The root is a bucket too, so it has a sequence number. This writer leaves it at 0.
         for number in [self.root, 0, NO_FREELIST, self.pages, self.commit] {
             page.extend(number.to_le_bytes());
         }
@@ -75,7 +76,7 @@ impl Meta {
     }
 }
 
-/// FNV-1a with 64 bits.
+/// Computes the 64-bit FNV-1a hash.
 fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)

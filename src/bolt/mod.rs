@@ -1,13 +1,14 @@
-//! Files of bbolt, the database in which etcd keeps what it knows: read from any source, and written from front to back.
-//! Nothing here knows what etcd stores in one, and nothing here knows the rest of the server.
+//! Reader and sequential writer for files of bbolt, etcd's database. This module knows neither what etcd stores in such
+//! a file nor the rest of the server.
 //!
-//! A file is a row of pages of equal size, numbered from 0. Pages 0 and 1 are [`meta`] pages, the newer of which counts: it
-//! says where the tree of buckets begins. A tree has branch pages, which name pages below them, and leaf pages, which hold keys and
-//! values in order; a page too long for its place goes on in those behind it. The value of a bucket is the page where its own
-//! tree begins, or, if it is small, that page itself. Numbers are little-endian.
+//! A file is a sequence of equally sized pages, numbered from 0. Pages 0 and 1 are [`meta`] pages. The newer one is in
+//! effect and points to the root of the tree of buckets. A tree consists of branch pages, which point to child pages,
+//! and leaf pages, which hold sorted keys and values. A page that is too long continues in the following (overflow)
+//! pages. The value of a bucket is the number of its root page or, for a small bucket, that page inline. Numbers are
+//! little-endian.
 //!
-//! What is read may be damaged or made up. So each number is compared with what there is before it is used, and no more pages are
-//! visited than the file has.
+//! The input may be corrupt or forged. The reader therefore checks the bounds of every number before use, and visits no
+//! more pages than the file has.
 
 mod cursor;
 mod database;

@@ -1,12 +1,12 @@
-//! What a page begins with, and the elements of branch and leaf pages.
+//! Page headers, and the elements of branch and leaf pages.
 
-/// Bytes that a page begins with, whatever it is.
+/// Size in bytes of the header that every page starts with.
 pub(super) const HEAD_BYTES: usize = 16;
 
-/// Bytes of an element, without its key and value.
+/// Size in bytes of an element, excluding its key and value.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
-/// What a page is for.
+/// The type of a bbolt page, as stored in the flags of its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Branch = 0x01,
@@ -14,20 +14,20 @@ pub(super) enum Kind {
     Meta = 0x04,
 }
 
-/// What a page begins with.
+/// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
-    /// Its own place.
+    /// The page's own number.
     pub(super) number: u64,
     pub(super) kind: Kind,
-    /// Elements.
+    /// Number of elements in the page.
     pub(super) count: u16,
-    /// Pages behind it that belong to it.
+    /// Number of overflow pages that follow this page.
     pub(super) overflow: u32,
 }
 
 impl Head {
-    /// `None` for a page of another kind.
+    /// Parses a header. Returns `None` unless it belongs to a branch, leaf or meta page.
     pub(super) fn parse(bytes: &[u8; HEAD_BYTES]) -> Option<Head> {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
         let mut kinds = [Kind::Branch, Kind::Leaf, Kind::Meta].into_iter();
@@ -59,12 +59,12 @@ pub(super) struct LeafElement<'a> {
 }
 
 impl LeafElement<'_> {
-    /// Element `at` of a page; `None` if it does not lie in the page.
+    /// Parses element `at` of a leaf page. Returns `None` if the element is out of bounds or has unknown flags.
     pub(super) fn parse(page: &[u8], at: usize) -> Option<LeafElement<'_>> {
         let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
         let element = from.first_chunk::<ELEMENT_BYTES>()?;
         let [flags, place, key, value] = [0, 4, 8, 12].map(|at| number_u32(element, at) as usize);
-        // Places count from the element itself.
+        // The offset is relative to the element itself.
         let (key, rest) = from.get(place..)?.split_at_checked(key)?;
         Some(LeafElement {
             bucket: match flags {
@@ -78,19 +78,19 @@ impl LeafElement<'_> {
     }
 }
 
-/// The page that element `at` of a branch page names; `None` if the element does not lie in the page.
+/// Returns the child page number in element `at` of a branch page, or `None` if the element is out of bounds.
 pub(super) fn child(page: &[u8], at: usize) -> Option<u64> {
     let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
     Some(number_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))
 }
 
-/// The number at `at`, which must lie in `bytes`.
+/// Reads the little-endian `u32` at offset `at`, which must be within `bytes`.
 pub(super) fn number_u32(bytes: &[u8], at: usize) -> u32 {
     let bytes = bytes[at..].first_chunk();
     u32::from_le_bytes(*bytes.expect("the caller knows that it is there"))
 }
 
-/// The number at `at`, which must lie in `bytes`.
+/// Reads the little-endian `u64` at offset `at`, which must be within `bytes`.
 pub(super) fn number_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes[at..].first_chunk();
     u64::from_le_bytes(*bytes.expect("the caller knows that it is there"))

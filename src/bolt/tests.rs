@@ -1,4 +1,4 @@
-//! What is written is what is read, and nothing that is read does harm. Two files are etcd's own.
+//! Tests of the bbolt reader and writer: round trips, corrupt input, and two files written by etcd.
 
 use super::*;
 use bytes::Bytes;
@@ -43,7 +43,7 @@ fn read(file: &[u8]) -> Result<BTreeMap<Vec<u8>, Rows>, BoltError> {
     Ok(buckets)
 }
 
-/// Enough for branches above branches, with a value that takes several pages.
+/// Returns buckets with enough rows for two levels of branch pages, and with a value that needs overflow pages.
 fn sample() -> BTreeMap<Vec<u8>, Rows> {
     let row = |at: u32| (at.to_be_bytes().repeat(20), vec![7; at as usize % 50]);
     let mut rows: Rows = (0..400).map(row).collect();
@@ -58,7 +58,7 @@ fn sample() -> BTreeMap<Vec<u8>, Rows> {
     ])
 }
 
-/// As bbolt stores a small one.
+/// Encodes `rows` as an inline page, the way bbolt stores a small bucket.
 fn inline(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
     let mut pages = Pages::new(1024);
     let mut tree = Tree::default();
@@ -85,7 +85,7 @@ proptest! {
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 
-    /// Whatever comes of it: an answer, soon.
+    /// The result may be `Ok` or `Err`, but the reader must neither panic nor hang.
     #[test]
     fn damage_does_no_harm(
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
@@ -93,7 +93,7 @@ proptest! {
     ) {
         let mut file = written(&sample(), 1024);
         for (place, byte) in changes {
-            // Heads and elements are what others are found by.
+            // Corrupt the page headers and elements, because they hold the offsets and page numbers.
             let page = place.index(file.len() / 1024) * 1024;
             file[page + usize::from(byte) % 64] ^= byte | 1;
         }
@@ -117,7 +117,7 @@ fn the_newer_of_two_whole_meta_pages_counts() {
     neither[40] ^= 1;
     neither[1024 + 40] ^= 1;
     assert!(matches!(read(&neither), Err(BoltError::Foreign)));
-    // The second page is the newer one, and names another tree.
+    // Make the second meta page the newer one, with a different root.
     let pages = whole.len() as u64 / 1024;
     let empty = written(&BTreeMap::new(), 1024);
     let mut both = whole;
@@ -145,7 +145,7 @@ fn what_is_no_database_is_refused_with_the_reason() {
     );
 }
 
-/// As `etcdctl snapshot save` made them of two small clusters, checksum included.
+/// The files are the output of `etcdctl snapshot save` for two small clusters, including the trailing checksum.
 #[test]
 fn what_etcd_has_written_is_read() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");

@@ -1,21 +1,24 @@
-//! A file that is written from front to back, in a few pages of memory: rows come in order, and a page leaves as soon as it is
-//! full. Only the first two pages have to say how many there are and where the last tree begins; so whoever writes a file goes
-//! through its rows twice, the first time to count.
+//! Sequential writer for bbolt files that needs only a few pages of memory. Rows arrive in key order, and each page is
+//! emitted as soon as it is full.
+//!
+//! The two meta pages come first but hold the page count and the root page. The caller therefore makes two passes over
+//! the rows, the first one only to count.
 
 use super::meta::Meta;
 use super::page::{ELEMENT_BYTES, HEAD_BYTES, Head, Kind};
 
-/// Pages that are complete.
+/// Output buffer for the finished pages of a bbolt file. It assigns their page numbers.
 #[derive(Debug)]
 pub struct Pages {
     page_size: u64,
-    /// Number of the next one.
+    /// Number of the next page.
     next: u64,
     bytes: Vec<u8>,
 }
 
 impl Pages {
-    /// From the third one on, of `page_size` bytes each: a power of two from 1,024 on.
+    /// Creates a writer that starts at page 2, after the meta pages. `page_size` is in bytes and must be a power of two
+    /// of at least 1,024.
     pub fn new(page_size: u64) -> Pages {
         Pages {
             page_size,
@@ -24,17 +27,17 @@ impl Pages {
         }
     }
 
-    /// How many there are, the first two included.
+    /// Returns the number of pages so far, including the two meta pages.
     pub fn count(&self) -> u64 {
         self.next
     }
 
-    /// What has come since the last call.
+    /// Takes the bytes of the pages that were finished since the last call.
     pub fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
 
-    /// The first two pages of a file of `count` pages, whose tree of buckets begins with page `root`.
+    /// Encodes the two meta pages of a file that has `count` pages and whose tree of buckets has the root page `root`.
     pub fn first_two(page_size: u64, root: u64, count: u64) -> Vec<u8> {
         let meta = |commit| Meta {
             page_size,
@@ -45,7 +48,7 @@ impl Pages {
         [meta(1).page(0), meta(0).page(1)].concat()
     }
 
-    /// Adds what the node holds, and empties it. Gives the number of its page.
+    /// Encodes `node` as the next page and empties it. Returns the page number.
     fn push(&mut self, node: &mut Node) -> u64 {
         let (number, begin) = (self.next, self.bytes.len());
         let pages = (node.length() as u64).div_ceil(self.page_size);
@@ -58,7 +61,7 @@ impl Pages {
         self.bytes.extend(head.bytes());
         let mut left = node.elements.len();
         for element in node.elements.drain(..) {
-            // Places count from the element itself.
+            // The offset is relative to the element itself.
             self.bytes.extend(element.bytes(left * ELEMENT_BYTES));
             left -= 1;
         }
@@ -70,10 +73,10 @@ impl Pages {
     }
 }
 
-/// A bucket, or the tree of all buckets, on its way into [`Pages`].
+/// Builds the B+tree of one bucket, or the tree of all buckets, and emits its pages to [`Pages`].
 #[derive(Debug)]
 pub struct Tree {
-    /// The page that is being filled on each level, leaves first.
+    /// The page that is being filled at each level, starting with the leaf level.
     levels: Vec<Node>,
 }
 
@@ -85,7 +88,7 @@ impl Default for Tree {
 }
 
 impl Tree {
-    /// Adds a row, whose key is above those before it.
+    /// Adds a row. Its key must be greater than all earlier keys.
     pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut Pages) {
         let what = What::Value {
             bucket: false,
@@ -94,9 +97,9 @@ impl Tree {
         self.add(0, key, value, what, pages);
     }
 
-    /// Adds a bucket whose tree begins with page `root`; its name is above those before it.
+    /// Adds a bucket with the root page `root`. Its name must be greater than all earlier names.
     pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut Pages) {
-        // Behind the page stands a counter, which nobody here uses.
+        // The root page is followed by the bucket's sequence number, which this writer leaves at 0.
         let value = [root.to_le_bytes(), [0; 8]].concat();
         let what = What::Value {
             bucket: true,
@@ -105,7 +108,7 @@ impl Tree {
         self.add(0, name, &value, what, pages);
     }
 
-    /// Adds the pages that are not full. Gives the one with which the tree begins.
+    /// Emits the partly filled pages and returns the number of the root page.
     pub fn finish(mut self, pages: &mut Pages) -> u64 {
         let mut level = 0;
         loop {
@@ -141,12 +144,12 @@ impl Tree {
     }
 }
 
-/// A page that is being filled.
+/// A branch or leaf page that is being filled.
 #[derive(Debug)]
 struct Node {
     kind: Kind,
     elements: Vec<Element>,
-    /// Keys, each with its value.
+    /// The keys, each followed by its value.
     data: Vec<u8>,
 }
 
@@ -172,9 +175,8 @@ impl Node {
 
 #[derive(Debug)]
 struct Element {
-    /// Where its key stands among the node's data.
+    /// Offset of the key in the page's `data`.
     place: usize,
-    /// Length of the key.
     key: u32,
     what: What,
 }
@@ -186,7 +188,8 @@ enum What {
 }
 
 impl Element {
-    /// As it is stored, the node's data being `away` bytes behind it.
+    /// Encodes the element. `away` is the distance in bytes from the element to the start of the page's key and value
+    /// data.
     fn bytes(&self, away: usize) -> [u8; ELEMENT_BYTES] {
         let place = u32::try_from(away + self.place).expect("a page is shorter");
         let [mut first, mut second] = [[0; 8]; 2];

@@ -1,30 +1,31 @@
-//! bcrypt for simulations: the real algorithm, but once for each question. Runs ask the same few questions again and again,
-//! and answering them took a quarter of all their time. A hash depends on nothing but password, cost and salt, so that a
-//! remembered one is as good, whichever run of the process it comes from.
+//! Memoised bcrypt for simulations: the real algorithm, run once for each distinct input. Runs hash the same few inputs
+//! repeatedly, which takes a quarter of their time without a cache. A hash depends only on password, cost and salt, so
+//! all runs in a process can share the cache.
 
 use crate::platform::random_bytes;
 use bcrypt::{BcryptResult, HashParts, Version};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// How many salts simulations use: two users of one password seldom share a hash, and runs often do.
+/// Number of distinct salts in simulations. With 16, two users with the same password rarely share a hash, but
+/// different runs often do.
 const SALTS: u8 = 16;
 
-/// Most hashes that are remembered. Drawn plans know a few dozen passwords.
+/// Maximum number of cached hashes. Generated plans use a few dozen passwords.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// Password, cost and salt.
+/// Cache key: password, cost and salt.
 type Question = (Vec<u8>, u32, [u8; 16]);
 
 static REMEMBERED: Mutex<BTreeMap<Question, String>> = Mutex::new(BTreeMap::new());
 
-/// As [`bcrypt::hash`], with one of a few salts.
+/// Hashes `password` like [`bcrypt::hash`], but picks the salt from a small fixed set.
 pub(super) fn hash(password: &[u8], cost: u32) -> BcryptResult<String> {
     let [drawn] = random_bytes::<1>();
     answer((password.to_vec(), cost, [drawn % SALTS; 16]))
 }
 
-/// As [`bcrypt::verify`].
+/// Checks `password` against a stored hash like [`bcrypt::verify`], using the cache.
 pub(super) fn verify(password: &[u8], against: &str) -> BcryptResult<bool> {
     let parts: HashParts = against.parse()?;
     let own = answer((password.to_vec(), parts.get_cost(), parts.get_salt_raw()))?;

@@ -1,4 +1,4 @@
-//! ES512, which the library for signed tokens does not know: ECDSA over P-521 with SHA-512 (RFC 7518, section 3.4).
+//! ES512 for JWTs: ECDSA over P-521 with SHA-512 (RFC 7518, section 3.4). The `jsonwebtoken` crate does not support it.
 
 use super::jwt_keys::{JwtError, SEC1, private_block, public_key, unreadable};
 use base64::Engine as _;
@@ -11,17 +11,17 @@ use serde_json::{Map, Value};
 
 const METHOD: &str = "ES512";
 
-/// The keys of one member.
+/// A member's ES512 keys. The signing key is absent on a member that only verifies tokens.
 pub(super) struct Es512 {
     signing: Option<SigningKey>,
     verifying: VerifyingKey,
 }
 
 impl Es512 {
-    /// As [`super::jwt_keys::read`].
+    /// Parses ES512 keys from PEM, following the same rules as [`super::jwt_keys::read`].
     ///
     /// # Errors
-    /// [`JwtError`].
+    /// Returns a [`JwtError`] if both keys are missing or a key cannot be parsed.
     pub(super) fn read(private: Option<&[u8]>, public: Option<&[u8]>) -> Result<Es512, JwtError> {
         let secret = private.map(secret_key).transpose()?;
         let public = match (public, &secret) {
@@ -47,7 +47,7 @@ impl Es512 {
         self.signing.is_some()
     }
 
-    /// A token with these claims; `None` without a key that signs.
+    /// Signs `claims` and returns the JWT, or `None` if there is no signing key.
     pub(super) fn sign(&self, claims: &Value) -> Option<String> {
         let key = self.signing.as_ref()?;
         let head = format!(r#"{{"typ":"JWT","alg":"{METHOD}"}}"#);
@@ -60,7 +60,7 @@ impl Es512 {
         Some(format!("{signed}.{}", BASE64.encode(signature.to_bytes())))
     }
 
-    /// The claims of a token that was signed with this method and key.
+    /// Returns the claims of `token` if it has a valid ES512 signature for this key.
     pub(super) fn verify(&self, token: &str) -> Option<Map<String, Value>> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (head, claims) = signed.split_once('.')?;

@@ -1,5 +1,5 @@
-//! Signed tokens (JWT) as etcd's `server/auth/jwt.go` has them: who, under which auth revision, until when. Nothing is kept
-//! of them; whether one still speaks for its user is decided in `state`.
+//! JSON Web Tokens (JWTs) in the format of etcd's `server/auth/jwt.go`: user name, auth revision and expiry time. The
+//! server stores nothing about issued JWTs. `state` decides whether a JWT is still valid for its user.
 
 pub use super::jwt_keys::JwtError;
 
@@ -11,16 +11,16 @@ use serde_json::{Map, Value, json};
 use std::fmt;
 use std::time::Duration;
 
-/// Keys and rules of one member's signed tokens. Its `Debug` form tells no key.
+/// A member's JWT keys, signing method and token lifetime. The `Debug` output contains no key.
 pub struct Jwt {
     method: Method,
     ttl: Duration,
 }
 
-/// A method with its keys; without the one that signs at a member that only verifies.
+/// A JWT signing method with its keys. The signing key is absent on a member that only verifies tokens.
 enum Method {
     Es512(Es512),
-    /// What the library knows.
+    /// Any method that the `jsonwebtoken` crate supports.
     Other {
         algorithm: Algorithm,
         signing: Option<EncodingKey>,
@@ -29,20 +29,21 @@ enum Method {
     },
 }
 
-/// What a good token says.
+/// Claims of a verified JWT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Claims {
     pub(crate) user: UserName,
-    /// Auth revision when it was issued.
+    /// Auth revision at which the JWT was issued.
     pub(crate) revision: u64,
 }
 
 impl Jwt {
-    /// Reads PEM keys; for the `HS` methods, `private` is the secret itself. At least one key must be there, and a member
-    /// with only the public one verifies and does not sign. `ttl` is how long new tokens live.
+    /// Creates a JWT signer and verifier from PEM keys. For the `HS` methods, `private` is the shared secret itself. At
+    /// least one key is required; with only the public key, the member verifies tokens but cannot sign them. `ttl` is
+    /// the lifetime of new tokens.
     ///
     /// # Errors
-    /// [`JwtError`].
+    /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or the two keys do not match.
     pub fn new(
         method: &str,
         private: Option<&[u8]>,
@@ -66,7 +67,7 @@ impl Jwt {
         trial.is_some_and(|token| self.verify(&token, 0).is_some())
     }
 
-    /// Whether this member can sign.
+    /// Whether this member has a key to sign JWTs.
     pub(crate) fn signs(&self) -> bool {
         match &self.method {
             Method::Es512(keys) => keys.signs(),
@@ -74,17 +75,20 @@ impl Jwt {
         }
     }
 
-    /// A token for `user`, whose password was found right at auth revision `revision`; `None` at a member that only verifies.
+    /// Signs a JWT for `user`, whose password was verified at auth revision `revision`. Returns `None` if this member
+    /// has no signing key.
     pub(crate) fn sign(&self, user: &UserName, revision: u64, now: u64) -> Option<String> {
         let exp = now.saturating_add(self.ttl.as_secs());
         let claims = json!({ "username": user.as_str(), "revision": revision, "exp": exp });
         self.method.sign(&claims)
     }
 
-    /// What `token` says, if it was signed as it must be, with claims of the right kinds, and is valid `now`. No leeway.
+    /// Returns the claims of `token` if its signature is valid, its claims have the right types, and it is valid at the
+    /// Unix time `now`. There is no leeway for clock skew.
     pub(crate) fn verify(&self, token: &str, now: u64) -> Option<Claims> {
         let claims = self.method.verify(token)?;
-        // A moment before 1970 has passed, one after all that fit has not come. No moment is the same as zero.
+        // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
+        // zero.
         let moment = |name: &str| match claims.get(name) {
             None => Some(0.0),
             Some(at) => at.as_f64(),
@@ -114,7 +118,8 @@ impl Method {
             }
             _ => super::jwt_keys::read(algorithm, private, public)?,
         };
-        // Time is looked at here: the library would ask the process, not the member's clock.
+        // `Jwt::verify` checks expiry itself, because the library would read the process clock instead of the member's
+        // clock.
         let mut validation = Validation::new(algorithm);
         validation.validate_exp = false;
         validation.validate_aud = false;
@@ -136,7 +141,7 @@ impl Method {
         }
     }
 
-    /// The claims of a token that was signed as it must be.
+    /// Returns the claims of `token` if its signature is valid.
     fn verify(&self, token: &str) -> Option<Map<String, Value>> {
         match self {
             Method::Es512(keys) => keys.verify(token),
@@ -152,7 +157,7 @@ impl Method {
     }
 }
 
-/// JSON's numbers are fractions; etcd cuts them off.
+/// Truncates a JSON number to an integer, as etcd does.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -189,7 +194,7 @@ mod tests {
         Some(Claims { user, revision })
     }
 
-    /// A token with these claims, signed well.
+    /// Returns a correctly signed JWT with the given claims.
     fn signed(claims: &Value) -> String {
         let key = EncodingKey::from_secret(b"secret");
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), claims, &key).unwrap()

@@ -1,5 +1,5 @@
-//! Keys for signed tokens, from PEM: PKCS#8, PKCS#1 or SEC1 for what signs; a public key, or the certificate that holds one, for
-//! what verifies.
+//! Parses JWT keys from PEM. A signing key may be PKCS#8, PKCS#1 or SEC1. A verification key may be a public key or a
+//! certificate that contains one.
 
 use super::public_keys::{self, ELLIPTIC, P256, P384};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
@@ -12,38 +12,39 @@ use ring::signature::{
 };
 use x509_cert::der::{Decode as _, Encode as _};
 
-/// Why keys cannot be used.
+/// Error in the JWT signing method or keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
-    /// An unknown signing method.
+    /// The signing method is unknown.
     #[error(
         "sign-method: '{0}' is none of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
     )]
     Method(String),
-    /// Neither key, or no secret for a method that has nothing else.
+    /// The named key option is required but missing: either no key was given, or an `HS` method has no secret.
     #[error("{0}: a key is needed")]
     MissingKey(&'static str),
-    /// A key that cannot be read. Says nothing of its content.
+    /// The named key is invalid, for the given reason. The message never contains key material.
     #[error("{0}: {1}")]
     Key(&'static str, String),
-    /// Two keys that do not belong together.
+    /// The public key does not match the private key.
     #[error("public and private keys don't match")]
     Mismatch,
 }
 
 type Keys = (Option<EncodingKey>, DecodingKey);
 
-/// What signs, if `private` is given, and what verifies: `public`, or what belongs to `private`.
+/// Parses the signing key, if `private` is given, and the verification key. Without `public`, the verification key is
+/// derived from `private`.
 ///
 /// # Errors
-/// [`JwtError`].
+/// Returns a [`JwtError`] if both keys are missing or a key is invalid for `method`.
 pub(super) fn read(
     method: Algorithm,
     private: Option<&[u8]>,
     public: Option<&[u8]>,
 ) -> Result<Keys, JwtError> {
     let signing = private.map(|pem| signing(method, pem)).transpose()?;
-    // Also where it is given: what cannot sign shows here.
+    // Derive the public key even if one is given, because this detects a private key that cannot sign.
     let belonging = private.map(|pem| belonging(method, pem)).transpose()?;
     let given = public.map(|pem| verifying(method, pem)).transpose()?;
     let verifying = given.or(belonging);
@@ -61,10 +62,10 @@ pub(super) fn unreadable(name: &'static str) -> impl Fn(&dyn std::fmt::Display) 
     move |cause| JwtError::Key(name, cause.to_string())
 }
 
-/// How PEM calls the form of SEC1.
+/// PEM label of a private key in SEC1 format.
 pub(super) const SEC1: &str = "EC PRIVATE KEY";
 
-/// The block of a file that holds a private key: `openssl ecparam -genkey` writes the curve before it.
+/// Returns the private key block of a PEM file. Skips the curve parameters that `openssl ecparam -genkey` writes first.
 pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
     let blocks = pem::parse_many(text).map_err(|cause| unreadable("priv-key")(&cause))?;
     let mut blocks = blocks.into_iter();
@@ -72,7 +73,7 @@ pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
     key.ok_or_else(|| unreadable("priv-key")(&"no key in it"))
 }
 
-/// The same as PKCS#8 or PKCS#1, which is what the library takes.
+/// Returns the private key in a PEM file as PKCS#8 or PKCS#1, the formats that `jsonwebtoken` accepts.
 fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
     let block = private_block(text)?;
     let curve = match method {
@@ -101,7 +102,7 @@ fn signing(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
     key.map_err(|cause| unreadable("priv-key")(&cause))
 }
 
-/// A public key, be it alone or in a certificate.
+/// Returns the public key from a PEM file that holds either a bare key or a certificate.
 pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
     let pem = pem::parse(text).map_err(|cause| unreadable("pub-key")(&cause))?;
     match pem.tag() {
@@ -130,7 +131,7 @@ fn key_of_certificate(der: &[u8]) -> Result<Pem, JwtError> {
     Ok(Pem::new("PUBLIC KEY", key))
 }
 
-/// The public half of a private key.
+/// Derives the verification key from a private key in PEM format.
 fn belonging(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
     let pem = private_key(method, text)?;
     let der = pem.contents();
@@ -163,7 +164,8 @@ mod tests {
     use super::super::jwt::{Jwt, JwtError};
     use std::time::Duration;
 
-    /// Made with `openssl genpkey`, `openssl pkey -pubout` and `openssl req -x509`; they protect nothing.
+    /// Loads a test key. The keys were made with `openssl genpkey`, `openssl pkey -pubout` and `openssl req -x509`, and
+    /// protect nothing.
     macro_rules! key {
         ($name:literal) => {
             Some(&include_bytes!(concat!("testdata/", $name))[..])
@@ -201,7 +203,7 @@ mod tests {
         check("ES384", key!("p384.key"), &[key!("p384.pub")]);
         let p521 = [key!("p521.pub"), key!("p521.crt")];
         check("ES512", key!("p521.key"), &p521);
-        // SEC1, with the curve before it as `openssl ecparam -genkey` writes it, and alone.
+        // SEC1 keys, with and without the curve parameters that `openssl ecparam -genkey` writes first.
         check("ES256", key!("p256.sec1"), &[key!("p256.pub")]);
         check("ES384", key!("p384.sec1"), &[key!("p384.pub")]);
         check("ES512", key!("p521.sec1"), &p521);

@@ -1,12 +1,13 @@
-//! The login: a password is compared outside the log, so the log decides whether the comparison still counts.
+//! The login procedure. The password is compared outside the raft log, so apply must confirm that the comparison is
+//! still valid.
 //!
-//! 1. A barrier, so that what is compared with is not older than the call.
-//! 2. The user's epoch is remembered together with the hash; then the slow comparison runs.
-//! 3. `Authenticate` is proposed with that epoch. Apply issues a token only if the epoch is still the same; else it
-//!    answers "again" and leaves nothing behind, and the login starts over.
-//! 4. A wrong password is final only if, after another barrier, the epoch has not moved.
+//! 1. Wait for a read barrier, so that the stored hash is at least as new as the request.
+//! 2. Read the user's epoch together with the hash, then run the slow comparison.
+//! 3. Propose `Authenticate` with that epoch. Apply issues a token only if the epoch is unchanged. Otherwise it changes
+//!    nothing and returns `AuthenticateAgain`, and the login starts over.
+//! 4. Reject a wrong password only if the epoch is still unchanged after a second barrier.
 //!
-//! An unknown user and a wrong password give the same answer at the same cost.
+//! An unknown user and a wrong password produce the same error and take the same time.
 
 use super::jwt::Jwt;
 use super::passwords::{PasswordError, Passwords, Secret};
@@ -22,63 +23,63 @@ use crate::window::{self, Window};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Comparisons before a login gives up. Each further one means that this very user's password changed during the one
-/// before, so nobody with a settled password ever comes near.
+/// Maximum number of password comparisons in one login. A login retries only if the user's password changed during the
+/// previous comparison, so normal use stays far below this limit.
 const ROUNDS_MAX: usize = 8;
 
-/// A login that succeeded.
+/// Result of a successful login.
 pub(crate) struct Login {
-    /// The whole token, for the client alone.
+    /// The complete token. It must be sent to the client only.
     pub(crate) token: String,
-    /// What became of the entry that issued it.
+    /// Outcome of the log entry that issued the token.
     pub(crate) outcome: Outcome,
 }
 
-/// Why a login gave no token.
+/// Reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LoginError {
-    /// The login was refused.
+    /// The login was rejected, for example because of a wrong password.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// The cluster did not answer.
+    /// The read barrier or the proposal failed.
     #[error(transparent)]
     Node(#[from] NodeError),
     /// The password could not be compared.
     #[error(transparent)]
     Password(#[from] PasswordError),
-    /// This member verifies signed tokens and cannot sign one.
+    /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
-    /// The user's password changed during every one of [`ROUNDS_MAX`] comparisons.
+    /// The user's password changed during each of the [`ROUNDS_MAX`] comparisons.
     #[error("the password changed during every comparison")]
     Contended,
 }
 
-/// One call of Authenticate.
+/// One Authenticate request in progress.
 pub(crate) struct Attempt<'a> {
-    /// The member that took it.
+    /// The member that received the request.
     pub(crate) node: &'a Node,
-    /// Its workers.
+    /// The member's password hashing workers.
     pub(crate) passwords: &'a Passwords,
-    /// Its signed tokens, if it gives those.
+    /// The member's JWT keys, or `None` if it issues simple tokens.
     pub(crate) jwt: Option<&'a Jwt>,
-    /// The time of day.
+    /// Wall clock, used to set the expiry of a JWT.
     pub(crate) clock: &'a Clock,
-    /// Who logs in.
+    /// Name of the user who logs in.
     pub(crate) user: &'a UserName,
-    /// With what.
+    /// Password that the client presented.
     pub(crate) password: Secret,
     /// The client's request id, for the observer.
     pub(crate) call: &'a str,
-    /// When the client is told that it took too long.
+    /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
 impl Attempt<'_> {
-    /// Compares and proposes until one of the two is final.
+    /// Runs the login, and retries if the user's epoch changes during an attempt.
     ///
     /// # Errors
-    /// [`LoginError`]: see its variants.
+    /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
     pub(crate) async fn run(self) -> Result<Login, LoginError> {
         for _ in 0..ROUNDS_MAX {
             if let Some(login) = self.round().await? {
@@ -88,7 +89,7 @@ impl Attempt<'_> {
         Err(LoginError::Contended)
     }
 
-    /// One comparison; `None` when the user changed meanwhile and nothing was decided.
+    /// Makes one login attempt. Returns `None` if the user's epoch changed meanwhile and the login must be retried.
     async fn round(&self) -> Result<Option<Login>, LoginError> {
         let view = self.current_view().await?;
         let record = self.record(&view)?;
@@ -122,7 +123,8 @@ impl Attempt<'_> {
         Ok(None)
     }
 
-    /// Lets the log decide whether a matching password gives a token.
+    /// Proposes an `Authenticate` entry for a password that matched at `epoch`. Returns `None` if the epoch has changed
+    /// by the time the entry is applied.
     async fn issue(&self, epoch: u64) -> Result<Option<Login>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.signs()) {
             return Err(LoginError::VerifyOnly);
@@ -171,7 +173,7 @@ impl Attempt<'_> {
         }
     }
 
-    /// A view that is not older than this call.
+    /// Waits for a read barrier and returns a view that is at least as new as this request.
     async fn current_view(&self) -> Result<Arc<View>, NodeError> {
         if planted(Bug::AuthnChangepwToctouB) {
             return Ok(self.node.view());
@@ -179,7 +181,8 @@ impl Attempt<'_> {
         self.node.barrier(self.deadline).await
     }
 
-    /// What the view knows of the user; `None` for an unknown one.
+    /// Looks up the user's login record in `view`. Returns `None` for an unknown user, and an error if auth is
+    /// disabled.
     fn record(&self, view: &View) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
             return Err(self.refuse(view, ApplyError::AuthNotEnabled));
@@ -187,7 +190,7 @@ impl Attempt<'_> {
         Ok(view.state.login_record(self.user))
     }
 
-    /// A refusal that `view` decides.
+    /// Reports to the observer that the login was rejected based on `view`, and returns the error.
     fn refuse(&self, view: &View, refusal: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(Observed::Served {

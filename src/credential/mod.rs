@@ -1,5 +1,5 @@
-//! Secrets, time and randomness of credentials: what a login does, and what a token looks like. Whether a credential
-//! gives a right is decided in `state`; which call carries which credential, in `api`.
+//! Logins, password hashing and token formats: the parts of authentication that need secrets, time or randomness.
+//! `state` decides what a credential is allowed to do, and `api` finds the credential of each request.
 
 #[cfg(simulated)]
 mod bcrypt_once;

@@ -1,7 +1,7 @@
-//! Passwords and their bcrypt hashes, which the platform's workers compute: they are slow on purpose. A simulation computes
-//! the real algorithm at its lowest cost.
+//! Password hashing and comparison with bcrypt. bcrypt is deliberately slow, so it runs on the platform's worker
+//! threads. Simulations run the real algorithm at its lowest cost.
 //!
-//! A password that enters here never comes out again: not in an error, not in a log line.
+//! This module never puts a password into an error or a log line.
 
 #[cfg(simulated)]
 use super::bcrypt_once as algorithm;
@@ -14,24 +14,24 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// bcrypt uses the first 72 bytes of its input. A longer password is refused when it is set (etcd's bcrypt does the
-/// same) and matches nothing when it is presented.
+/// Maximum password length in bytes, since bcrypt ignores everything after the first 72. Setting a longer password
+/// fails, as in etcd, and presenting one never matches.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// bcrypt's lowest cost: still the real algorithm and a real salt, in about a millisecond.
+/// Lowest cost that bcrypt allows. A hash takes about a millisecond, with the real algorithm and a real salt.
 const LOWEST_COST: u32 = 4;
 
-/// A password as a client sent it. Its `Debug` form is a placeholder.
+/// A plaintext password from a client. The `Debug` output is redacted.
 #[derive(Clone)]
 pub(crate) struct Secret(String);
 
 impl Secret {
-    /// Takes a password out of a request.
+    /// Wraps the password from a request.
     pub(crate) fn new(text: String) -> Secret {
         Secret(text)
     }
 
-    /// Whether there is no text at all.
+    /// Whether the password is the empty string.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -52,48 +52,48 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Why a password was neither hashed nor compared.
+/// Reason why hashing or comparing a password failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PasswordError {
-    /// Longer than bcrypt takes.
+    /// The password is longer than bcrypt's limit of 72 bytes.
     #[error("bcrypt: password length exceeds 72 bytes")]
     TooLong,
-    /// Too many callers wait already.
+    /// Too many requests are already waiting for a worker.
     #[error("too many requests")]
     TooManyRequests,
-    /// No worker was done in time.
+    /// The work did not finish before the deadline.
     #[error("request timed out")]
     Timeout,
-    /// The operating system gave no randomness for a salt, or a worker died.
+    /// The operating system provided no randomness for a salt, or a worker died.
     #[error("password worker failed: {0}")]
     Worker(String),
 }
 
 impl PasswordError {
-    /// Whether the client can do nothing about it.
+    /// Whether the error is caused by the server rather than by the client's input.
     pub(crate) fn is_ours(&self) -> bool {
         !matches!(self, PasswordError::TooLong)
     }
 }
 
-/// A member's password workers; clones share them.
+/// Hashes and compares passwords on a member's worker threads. Clones share the workers.
 #[derive(Clone)]
 pub(crate) struct Passwords {
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    /// bcrypt cost of new hashes, and of comparisons that only keep up appearances.
+    /// bcrypt cost of new hashes and of the decoy hash.
     cost: u32,
     workers: Workers,
-    /// What a password is compared with when there is nothing to compare it with: right form, configured cost, a digest
-    /// that no known password has.
+    /// Hash to compare against when the user has no usable hash. It is well-formed, has the configured cost, and
+    /// matches no known password.
     decoy: String,
 }
 
 impl Passwords {
-    /// `workers` hashes at a time (at least one), new ones at bcrypt's `cost` (4 to 31; a simulation uses 4 whatever is
-    /// asked).
+    /// Creates a hasher that runs `workers` hashes at a time (at least one). New hashes use the bcrypt `cost` (4 to
+    /// 31); simulations always use 4.
     pub(crate) fn new(cost: u32, workers: usize) -> Passwords {
         let cost = if cfg!(simulated) { LOWEST_COST } else { cost };
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
@@ -107,11 +107,11 @@ impl Passwords {
         }
     }
 
-    /// What to store for `password`.
+    /// Hashes `password` for storage.
     ///
     /// # Errors
-    /// [`PasswordError::TooLong`] above 72 bytes, [`PasswordError::TooManyRequests`] when too many callers wait,
-    /// [`PasswordError::Timeout`] when it is not done at `deadline`.
+    /// Returns [`PasswordError::TooLong`] above 72 bytes, [`PasswordError::TooManyRequests`] if too many requests are
+    /// waiting, and [`PasswordError::Timeout`] if the hash is not ready by `deadline`.
     pub(crate) async fn hash(
         &self,
         password: Secret,
@@ -130,12 +130,12 @@ impl Passwords {
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
-    /// Whether `password` is the one behind `hash`. Without a usable hash the answer is no, at the cost of a comparison:
-    /// how long it takes must not tell whether a user exists or has a password.
+    /// Returns whether `password` matches `hash`. Without a usable hash, it compares against a decoy and returns
+    /// `false`, so that timing does not reveal whether a user exists or has a password.
     ///
     /// # Errors
-    /// [`PasswordError::TooManyRequests`] when too many callers wait, [`PasswordError::Timeout`] when it is not
-    /// done at `deadline`.
+    /// Returns [`PasswordError::TooManyRequests`] if too many requests are waiting, and [`PasswordError::Timeout`] if
+    /// the comparison is not done by `deadline`.
     pub(crate) async fn matches(
         &self,
         password: Secret,
@@ -167,7 +167,7 @@ impl From<WorkError> for PasswordError {
     }
 }
 
-/// The text of a stored hash if bcrypt can compare with it. An administrator may have sent anything as a hash.
+/// Returns a stored hash as text if it is a valid bcrypt hash. An administrator can store arbitrary bytes as a hash.
 fn usable(hash: &PasswordHash) -> Option<String> {
     let text = std::str::from_utf8(&hash.0).ok()?;
     let parts: bcrypt::HashParts = text.parse().ok()?;
@@ -189,14 +189,14 @@ mod tests {
         PasswordHash(Bytes::copy_from_slice(text.as_bytes()))
     }
 
-    /// Long enough for any hash here.
+    /// Returns a deadline that leaves enough time for any hash in these tests.
     fn soon() -> Instant {
         Instant::now() + std::time::Duration::from_secs(60)
     }
 
-    /// Runs `story` in the world of this build.
+    /// Runs `test` on madsim in a simulation build, and on tokio in a real build.
     fn block_on(story: impl Future<Output = ()> + 'static) {
-        // Without its type, so that the runtime is compiled once.
+        // Erase the future's type, so that the runtime is compiled only once.
         let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
         #[cfg(simulated)]
         madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())

@@ -1,5 +1,6 @@
-//! Whether a public key can verify what a method signs. The libraries tell that only when they verify, and then not why:
-//! a member that knows no more than such a key would start, and refuse every token.
+//! Checks at startup that a public key suits the JWT signing method. The libraries detect a mismatch only when they
+//! verify a token, and give no reason. Without this check, a member with only an unsuitable public key would start and
+//! then reject every token.
 
 use jsonwebtoken::Algorithm;
 use p521::pkcs8::der::asn1::ObjectIdentifier;
@@ -9,20 +10,20 @@ use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{SequenceOf, UintRef};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
-/// Kinds of keys (RFC 8017, 5480, 8410), and the curves.
+/// Object identifiers of the supported key types (RFC 8017, 5480, 8410) and curves.
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 pub(super) const ELLIPTIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 pub(super) const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
 pub(super) const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
 
-/// Sizes of RSA keys that ring takes, bits.
+/// RSA key sizes that ring accepts, in bits.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
-/// Checks a key in the form of a `PUBLIC KEY` or an `RSA PUBLIC KEY`.
+/// Checks that a `PUBLIC KEY` or `RSA PUBLIC KEY` block can verify signatures of `method`.
 ///
 /// # Errors
-/// Why `method` cannot use it.
+/// Returns a message that explains why `method` cannot use the key.
 pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
     if key.tag() == "RSA PUBLIC KEY" {
         return rsa(method, key.contents());
@@ -46,7 +47,7 @@ pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
     Ok(())
 }
 
-/// Modulus and exponent.
+/// Checks the size of an RSA public key. `der` encodes the modulus and the exponent.
 fn rsa(method: Algorithm, der: &[u8]) -> Result<(), String> {
     let numbers = SequenceOf::<UintRef<'_>, 2>::from_der(der);
     let numbers = numbers.map_err(|cause| cause.to_string())?;

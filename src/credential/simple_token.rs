@@ -1,26 +1,27 @@
-//! The text of a simple token: sixteen random letters, a dot, and the log index of the login that made it. Clients hold
-//! the text; the log and the store know [`TokenKey`], which holds a hash of the letters and so is no secret.
+//! The text format of a simple token: sixteen random letters, a dot, and the log index of the login. Only clients hold
+//! the text. The log and the store hold a [`TokenKey`], which contains a hash of the letters and is therefore not
+//! secret.
 
 use crate::platform::random_bytes;
 use crate::state::TokenKey;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// Letters before the dot, as in etcd. 52 letters give 91 bits.
+/// Number of letters before the dot, as in etcd. Sixteen letters from an alphabet of 52 give 91 bits.
 const PREFIX_LETTERS: usize = 16;
 
-/// Upper and lower case, 52 in all.
+/// The 52 letters that a token prefix may contain.
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// The largest multiple of 52 that fits a byte: a draw at or above it is thrown away, or early letters would be likelier.
+/// Largest multiple of 52 that fits in a byte. Random bytes at or above it are discarded to avoid modulo bias.
 const FAIR_DRAWS: u8 = 208;
 
-/// The secret part of a token. Its `Debug` form is a placeholder.
+/// The secret random part of a simple token. The `Debug` output is redacted.
 #[derive(Clone)]
 pub(crate) struct Prefix(String);
 
 impl Prefix {
-    /// Draws a new one from the operating system's generator.
+    /// Generates a prefix from the operating system's random number generator.
     pub(crate) fn draw() -> Prefix {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
@@ -33,12 +34,12 @@ impl Prefix {
         Prefix(letters)
     }
 
-    /// What the log and the store know of it.
+    /// Returns the SHA-256 hash of the prefix, which the log and the store hold in its place.
     pub(crate) fn hash(&self) -> [u8; 32] {
         hash(&self.0)
     }
 
-    /// The whole token, once the login stands in the log at `index`.
+    /// Returns the complete token for a login that was applied at log index `index`.
     pub(crate) fn token(&self, index: u64) -> String {
         format!("{}.{index}", self.0)
     }
@@ -50,11 +51,11 @@ impl fmt::Debug for Prefix {
     }
 }
 
-/// The key under which a presented token would be known. `None` if the text is no token: not exactly one dot, or no
-/// decimal index after it (as etcd's `server/auth/simple_token.go`).
+/// Parses a simple token into its lookup key. Returns `None` unless the text has exactly one dot, followed by a decimal
+/// index (as in etcd's `server/auth/simple_token.go`).
 pub(crate) fn parse(text: &str) -> Option<TokenKey> {
     let (prefix, index) = text.split_once('.')?;
-    // `parse` alone would take a sign; a second dot fails here as well.
+    // `str::parse` alone would accept a sign. This check also rejects a second dot.
     let decimal = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
     let index = if decimal {
         index.parse().ok()?

@@ -1,60 +1,64 @@
-//! What a simulation is told of messages between members. Both ends of a message are on one thread, so its number can be left
-//! for the receiver where only the receiver looks: no byte on the network tells whether anybody watches. In a real build
-//! nobody does, and nothing here takes time.
+//! Reports raft messages and their arrival to the simulator.
+//!
+//! Sender and receiver run on the same thread, so a message's id reaches the receiver through a thread-local table. The
+//! bytes on the network are therefore the same with and without an observer. A real build has no observer, and these
+//! hooks cost nothing.
 
 use super::Fate;
 #[cfg(simulated)]
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-/// A message as it is told: what it is about, and nothing of what entries say.
+/// Summary of a raft message for observers, without the contents of its entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Letter {
     /// Raft id of the sender.
     pub from: u64,
-    /// Raft id of the member that it is for.
+    /// Raft id of the receiver.
     pub to: u64,
-    /// What it is, by the name that etcd's raft has for it without its `Msg`: `app`, `heartbeat-resp`. A response that refuses ends
-    /// in `-reject`.
+    /// Message type, named as in etcd's raft without the `Msg` prefix, such as `app` or `heartbeat-resp`. The name of a
+    /// rejection ends in `-reject`.
     pub kind: &'static str,
     /// The sender's term.
     pub term: u64,
-    /// The log index that it is about: of the entry before the first one that it brings, of the last one that a response
-    /// confirms, of a candidate's last one, of a snapshot.
+    /// Log index that the message refers to: the index before the first entry of an append, the last index that a
+    /// response acknowledges, a candidate's last index, or the index of a snapshot.
     pub index: u64,
-    /// Entries that it brings.
+    /// Number of entries in the message.
     pub entries: u64,
-    /// Up to which index the sender knows the log to be committed, where it says so.
+    /// The sender's commit index, if the message carries one.
     pub commit: u64,
 }
 
-/// A message that a member makes as a call of its own, by its number.
+/// Identifies a raft message that is sent as a separate RPC instead of on a peer stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Call {
-    /// A proposal for the leader, by the request id of its first entry.
+    /// A batch of proposals forwarded to the leader, identified by the request id of its first entry.
     Proposal(u64),
-    /// A snapshot, by its id.
+    /// A snapshot, identified by its id.
     Snapshot(u64),
 }
 
-/// Watches the mail of one simulation, on its own thread. It never waits and never draws.
+/// Observes the raft messages of one simulation, on the simulation's thread. An implementation must not block or use
+/// the random number generator.
 pub trait Onlooker {
-    /// A member has something to say to another one, and this is what becomes of it before any connection. Gives the number by
-    /// which the message is known from then on.
+    /// Called when a member sends a message, before the message reaches a connection. `fate` is the injected fault, if
+    /// any. Returns the id that identifies the message from then on.
     fn sent(&mut self, letter: Letter, fate: Fate) -> u64;
 
-    /// The member that the message is for has it; a second time if it was doubled.
+    /// Called when the receiver gets the message with this id. Called twice for a duplicated message.
     fn arrived(&mut self, number: u64);
 }
 
+/// The installed observer and the ids of the messages in flight.
 #[cfg_attr(not(simulated), allow(dead_code, reason = "nobody watches"))]
 struct Post {
     onlooker: Box<dyn Onlooker>,
-    /// Messages on each stream, in the order in which they arrive.
+    /// Ids of the messages in flight on each stream, in arrival order.
     streams: Vec<VecDeque<u64>>,
-    /// The last stream from one member to another, on each of their connections.
+    /// Index of the latest stream for each sender, receiver and connection.
     newest: BTreeMap<(u64, u64, u8), usize>,
-    /// Calls on their way to a member.
+    /// Message ids of the RPCs in flight, by receiver and RPC.
     calls: BTreeMap<(u64, Call), u64>,
 }
 
@@ -63,7 +67,7 @@ thread_local! {
     static POST: RefCell<Option<Post>> = const { RefCell::new(None) };
 }
 
-/// Installs who watches the mail of the simulation that runs on this thread; without it nobody does.
+/// Sets the message observer for the simulation on this thread. `None` removes it.
 #[cfg(simulated)]
 pub fn watch(onlooker: Option<Box<dyn Onlooker>>) {
     POST.set(onlooker.map(|onlooker| Post {
@@ -85,17 +89,17 @@ fn with<T>(_look: impl FnOnce(&mut Post) -> T) -> Option<T> {
     None
 }
 
-/// The number of a message, if somebody watches.
+/// Id that the observer assigned to a message; `None` if there is no observer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark(Option<u64>);
 
-/// A member sends a message, and `fate` is what becomes of it.
+/// Reports an outgoing message and its `fate` to the observer, and returns the message's id.
 pub(crate) fn sent(fate: Fate, letter: impl FnOnce() -> Letter) -> Mark {
     Mark(with(|post| post.onlooker.sent(letter(), fate)))
 }
 
 impl Mark {
-    /// The message goes out as a call to member `to`.
+    /// Records that the message is sent to member `to` as a separate RPC.
     pub(crate) fn call(self, to: u64, call: Call) {
         if let Some(number) = self.0 {
             with(|post| post.calls.insert((to, call), number));
@@ -104,7 +108,7 @@ impl Mark {
 }
 
 impl Call {
-    /// Member `to` has all of the call.
+    /// Reports that member `to` has received the whole RPC.
     pub(crate) fn arrived(self, to: u64) {
         with(|post| {
             if let Some(number) = post.calls.remove(&(to, self)) {
@@ -114,12 +118,12 @@ impl Call {
     }
 }
 
-/// One stream of messages from one member to another: what arrives on it does so in order and without a gap.
+/// Tracks the ids of the messages on one peer stream, which delivers them in order and without gaps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stream(Option<usize>);
 
 impl Stream {
-    /// The sender's end of a new one.
+    /// Registers a new stream and returns the sender's end.
     pub(crate) fn open(from: u64, to: u64, connection: u8) -> Stream {
         Stream(with(|post| {
             post.streams.push(VecDeque::new());
@@ -129,19 +133,21 @@ impl Stream {
         }))
     }
 
-    /// The receiver's end of the last one. A sender opens one after the other, and none before the receiver has answered it.
+    /// Returns the receiver's end of the latest stream. A sender opens its streams one at a time and uses a stream only
+    /// after the receiver has responded on it.
     pub(crate) fn newest(from: u64, to: u64, connection: u8) -> Stream {
         Stream(with(|post| post.newest.get(&(from, to, connection)).copied()).flatten())
     }
 
-    /// The next message goes out on it.
+    /// Records that the message with this id is the next one sent on the stream.
     pub(crate) fn put(self, mark: Mark) {
         if let (Some(stream), Some(number)) = (self.0, mark.0) {
             with(|post| post.streams[stream].push_back(number));
         }
     }
 
-    /// So many messages have come out of it. `arrived` says whether the member has taken them.
+    /// Removes the next `messages` ids from the stream. If the member accepted them (`arrived`), reports them to the
+    /// observer.
     pub(crate) fn take(self, messages: usize, arrived: bool) {
         let Some(stream) = self.0 else { return };
         with(|post| {

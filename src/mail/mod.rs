@@ -1,8 +1,9 @@
-//! What may happen to single messages between members. raft copes with messages that are lost, late, doubled or out of order,
-//! and a connection hides all of that; so a simulation decides message by message. In a real build every one is sent.
+//! Simulation hooks for individual raft messages. Raft must tolerate lost, delayed, duplicated and reordered messages,
+//! but a TCP connection hides these faults, so the simulator injects them per message. A real build sends every
+//! message.
 //!
-//! A simulation can also watch the mail: what each message was, and when it arrived. A message keeps its bytes: its number
-//! travels beside them.
+//! The simulator can also observe each message and its arrival. The message's id is passed out of band, so its bytes
+//! are unchanged.
 
 mod letter;
 
@@ -13,20 +14,20 @@ pub use letter::{Letter, Onlooker};
 
 use std::time::Duration;
 
-/// What becomes of a message.
+/// The simulator's decision to send, drop, delay or duplicate one raft message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It goes out now.
+    /// The message is sent immediately.
     Sent,
-    /// It never goes out.
+    /// The message is dropped.
     Lost,
-    /// It goes out so much later, behind others that were sent after it.
+    /// The message is sent after this delay, so later messages can overtake it.
     Late(Duration),
-    /// It goes out now, and once more so much later.
+    /// The message is sent immediately, and again after this delay.
     Twice(Duration),
 }
 
-/// What becomes of the next message from one member to another.
+/// Returns the fate of the next message from one member to another. A real build always sends it.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) const fn fate(_from: u64, _to: u64) -> Fate {
@@ -43,14 +44,16 @@ mod simulated {
     use super::Fate;
     use std::cell::RefCell;
 
-    /// Decides about a message from one member to another: called once for each, on the simulation's own thread.
+    /// Callback that chooses the fate of a message, given the ids of its sender and receiver. It is called once per
+    /// message, on the simulation's thread.
     pub type Fates = Box<dyn FnMut(u64, u64) -> Fate>;
 
     thread_local! {
         static FATES: RefCell<Option<Fates>> = const { RefCell::new(None) };
     }
 
-    /// Installs what decides about messages in the simulation that runs on this thread; without it all are sent.
+    /// Sets the callback that chooses message fates for the simulation on this thread. With `None`, every message is
+    /// sent.
     pub fn decide(fates: Option<Fates>) {
         FATES.set(fates);
     }

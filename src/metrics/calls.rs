@@ -1,4 +1,4 @@
-//! Calls over gRPC, by method and by how they ended.
+//! Metrics of gRPC calls, by method and status code.
 
 use super::histogram::CALL;
 use super::{Counter, Histogram};
@@ -6,7 +6,7 @@ use crate::platform::Clock;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// gRPC's codes by their numbers, as Go writes them.
+/// Names of the gRPC status codes as Go spells them, indexed by code.
 pub(crate) const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -31,19 +31,19 @@ const CANCELLED: usize = 1;
 const UNKNOWN: usize = 2;
 const DEADLINE_EXCEEDED: usize = 4;
 
-/// Who sends more than one message.
+/// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Nobody.
+    /// One request and one response.
     Unary,
-    /// The server.
+    /// One request and a stream of responses.
     ServerStream,
-    /// Both.
+    /// Streams in both directions.
     BidiStream,
 }
 
 impl Kind {
-    /// The value of the label `grpc_type`.
+    /// Returns the value of the `grpc_type` label.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Unary => "unary",
@@ -65,7 +65,7 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 
-/// Every call that clients can make: service, method, kind.
+/// All gRPC methods that clients can call, as (service, method, streaming type).
 pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
     (KV, "Range", Unary),
     (KV, "RangeStream", ServerStream),
@@ -120,15 +120,15 @@ pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
     (HEALTH, "Watch", ServerStream),
 ];
 
-/// A row of [`METHODS`].
+/// A gRPC method, as an index into [`METHODS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Method(usize);
 
 impl Method {
-    /// That method. Used in constants, so that a call without a row does not compile.
+    /// Looks up a method by name. Use it in constants, so that a method missing from [`METHODS`] is a compile error.
     ///
     /// # Panics
-    /// When there is no such row.
+    /// Panics if [`METHODS`] does not contain the method.
     pub(crate) const fn of(service: &str, method: &str) -> Method {
         let mut at = 0;
         while at < METHODS.len() {
@@ -141,7 +141,7 @@ impl Method {
     }
 }
 
-/// `==` for text, which constants cannot use.
+/// Compares two strings in a const context, where `==` is not available.
 const fn is_same(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     let mut at = 0;
@@ -151,20 +151,20 @@ const fn is_same(one: &str, other: &str) -> bool {
     at == one.len() && at == other.len()
 }
 
-/// All calls of one member's clients.
+/// Metrics of all gRPC calls from one member's clients.
 #[derive(Debug)]
 pub(crate) struct Calls {
     clock: Clock,
-    /// For each of [`METHODS`].
+    /// Counters for each entry of [`METHODS`].
     counts: Box<[Counts]>,
-    /// Likewise, where it is to be known how long calls take.
+    /// Latency histogram for each entry of [`METHODS`]; `None` if call timing is disabled.
     times: Option<Box<[Histogram]>>,
 }
 
 #[derive(Debug, Default)]
 struct Counts {
     started: Counter,
-    /// By code.
+    /// Finished calls, indexed by status code.
     handled: [Counter; CODES.len()],
 }
 
@@ -178,7 +178,7 @@ impl Calls {
         }
     }
 
-    /// A call has come in whose client gives it so much time.
+    /// Counts the start of a call and returns a guard that records its end. `limit` is the client's timeout.
     pub(crate) fn begin(self: &Arc<Self>, method: Method, limit: Option<Duration>) -> Handling {
         self.counts[method.0].started.add(1);
         Handling {
@@ -190,24 +190,24 @@ impl Calls {
         }
     }
 
-    /// How many calls have begun, for each of [`METHODS`].
+    /// Returns the number of started calls for each entry of [`METHODS`].
     pub(crate) fn started(&self) -> impl Iterator<Item = u64> {
         self.counts.iter().map(|counts| counts.started.get())
     }
 
-    /// How many have ended, by code, for each of [`METHODS`].
+    /// Returns the number of finished calls by status code, for each entry of [`METHODS`].
     pub(crate) fn handled(&self) -> impl Iterator<Item = [u64; CODES.len()]> {
         let counts = self.counts.iter();
         counts.map(|counts| std::array::from_fn(|code| counts.handled[code].get()))
     }
 
-    /// How long they took, for each of [`METHODS`]; nothing unless that is to be known.
+    /// Returns the latency histogram for each entry of [`METHODS`]. The iterator is empty if call timing is disabled.
     pub(crate) fn times(&self) -> impl Iterator<Item = &Histogram> {
         self.times.iter().flatten()
     }
 }
 
-/// A call that is being answered. Dropped before its end, it counts as given up by its client.
+/// Guard for a gRPC call in progress. If it is dropped before the call ends, the call counts as cancelled or timed out.
 pub(crate) struct Handling {
     calls: Arc<Calls>,
     method: Method,
@@ -217,7 +217,7 @@ pub(crate) struct Handling {
 }
 
 impl Handling {
-    /// It has ended with this code.
+    /// Records that the call ended with this gRPC status code.
     pub(crate) fn end(&mut self, code: i32) {
         let code = usize::try_from(code).ok();
         self.end_with(code.filter(|code| *code < CODES.len()).unwrap_or(UNKNOWN));

@@ -1,18 +1,18 @@
-//! What came of the questions after the member's health.
+//! Metrics of health check results.
 
 use super::Counter;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What came of all questions so far.
+/// Results of all health checks since the member started.
 #[derive(Debug, Default)]
 pub(crate) struct HealthChecks {
-    /// `/health`.
+    /// Results for `/health`.
     pub(crate) all: CheckResults,
-    /// `/livez` and `/readyz`, each with its checks.
+    /// Results of the individual checks of `/livez` and `/readyz`.
     pub(crate) probes: [[CheckResults; 4]; 2],
 }
 
-/// What came of one check.
+/// Success and failure counts of one health check, and its latest result.
 #[derive(Debug, Default)]
 pub(crate) struct CheckResults {
     pub(crate) successes: Counter,
@@ -31,7 +31,7 @@ impl CheckResults {
         self.was_well.store(is_well, Ordering::Relaxed);
     }
 
-    /// The last result; `None` as long as nobody has asked.
+    /// Returns the latest result, or `None` if the check has never run.
     pub(crate) fn last(&self) -> Option<bool> {
         let is_asked = self.successes.get() + self.failures.get() > 0;
         is_asked.then(|| self.was_well.load(Ordering::Relaxed))

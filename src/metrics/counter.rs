@@ -1,4 +1,4 @@
-//! A number that only grows.
+//! A monotonic atomic counter.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,7 +10,7 @@ impl Counter {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// Brings it to `value`, unless it is there already.
+    /// Raises the counter to `value` if it is lower.
     pub(crate) fn raise_to(&self, value: u64) {
         self.0.fetch_max(value, Ordering::Relaxed);
     }

@@ -1,4 +1,5 @@
-//! What was asked of the keys and leases: by entries on every member that applies them, by reads where they were answered.
+//! Counters of key and lease operations. Log entries are counted on every member that applies them, and reads on the
+//! member that serves them.
 
 use super::Counter;
 use super::v2::V2Counts;
@@ -9,20 +10,20 @@ pub(crate) struct Entries {
     pub(crate) ranges: Counter,
     pub(crate) puts: Counter,
     pub(crate) deletions: Counter,
-    /// With more than one operation.
+    /// Transactions that executed more than one operation.
     pub(crate) transactions: Counter,
     pub(crate) leases_granted: Counter,
-    /// Expired ones included.
+    /// Revoked leases, including expired ones.
     pub(crate) leases_revoked: Counter,
-    /// Asked for at this member.
+    /// Lease renewals that this member proposed.
     pub(crate) leases_renewed: Counter,
-    /// Ended by this member, as leader.
+    /// Leases that this member expired as leader.
     pub(crate) leases_expired: Counter,
     pub(crate) v2: V2Counts,
 }
 
 impl Entries {
-    /// An entry was applied; `is_own` says that this member proposed it.
+    /// Counts an applied entry. `is_own` returns whether this member proposed it.
     pub(crate) fn applied(&self, op: &Op, applied: &Applied, is_own: impl FnOnce() -> bool) {
         if let Op::V2(command) = op {
             return self.v2.applied(&command.op, applied);
@@ -34,7 +35,7 @@ impl Entries {
             Ok(Response::LeaseGranted(_)) => self.leases_granted.add(1),
             Ok(Response::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
             Ok(Response::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
-                // One that was renewed in time lives on.
+                // An expiry has no effect on a lease that was renewed in time.
                 let is_gone = |write: &Write| matches!(write, Write::Lease(_, None));
                 if applied.writes.iter().any(is_gone) {
                     self.leases_revoked.add(1);
@@ -47,7 +48,7 @@ impl Entries {
         }
     }
 
-    /// A transaction ran, be it in an entry or in a view.
+    /// Counts the operations of a transaction that ran in a log entry or, if read-only, on a view.
     pub(crate) fn transaction(&self, done: &TxnResponse) {
         let mut operations = Operations::default();
         operations.count(done);

@@ -1,18 +1,18 @@
-//! How long something takes, sorted into buckets whose bounds are etcd's, so that quantiles computed from either can be compared.
+//! Latency histograms. The bucket bounds are the same as etcd's, so that quantiles from both servers are comparable.
 
 use super::Counter;
 use std::time::Duration;
 
-/// Of the journal's sync, and of the store's commits: 1 ms to 8 s.
+/// Bucket bounds for write-ahead log (WAL) syncs and store commits: 1 ms to 8 s.
 pub(super) const DISK: [Duration; 14] = doubling(1_000_000);
 
-/// Of the way to another member and back: 0.1 ms to 3 s.
+/// Bucket bounds for round trips to a peer: 0.1 ms to 3 s.
 pub(super) const ROUND_TRIP: [Duration; 16] = doubling(100_000);
 
-/// Of a snapshot that comes in: 0.1 s to 51 s.
+/// Bucket bounds for receiving a snapshot: 0.1 s to 51 s.
 pub(super) const SNAPSHOT: [Duration; 10] = doubling(100_000_000);
 
-/// Of a call.
+/// Bucket bounds for gRPC calls: 5 ms to 10 s.
 pub(super) const CALL: [Duration; 11] = [
     Duration::from_millis(5),
     Duration::from_millis(10),
@@ -39,9 +39,9 @@ const fn doubling<const N: usize>(first_nanos: u64) -> [Duration; N] {
 
 #[derive(Debug)]
 pub(crate) struct Histogram {
-    /// Upper bounds, rising.
+    /// Inclusive upper bounds of the buckets, in ascending order.
     bounds: &'static [Duration],
-    /// One for each bound, and one for what is beyond the last.
+    /// One count per bound, plus one for samples above the last bound.
     counts: Box<[Counter]>,
     sum_nanos: Counter,
 }
@@ -56,7 +56,7 @@ impl Histogram {
         }
     }
 
-    /// Takes note of something that took `time`.
+    /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
         let fits = self.bounds.iter().position(|bound| time <= *bound);
         self.counts[fits.unwrap_or(self.bounds.len())].add(1);
@@ -64,7 +64,7 @@ impl Histogram {
         self.sum_nanos.add(nanos);
     }
 
-    /// How many took at most as long as each bound.
+    /// Returns each bound with the number of samples that do not exceed it.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let counts = self.bounds.iter().zip(&self.counts);
         counts.scan(0, |sum, (bound, count)| {
@@ -73,12 +73,12 @@ impl Histogram {
         })
     }
 
-    /// How many there were.
+    /// Returns the number of samples.
     pub(crate) fn count(&self) -> u64 {
         self.counts.iter().map(Counter::get).sum()
     }
 
-    /// How long all of them took together.
+    /// Returns the sum of all samples.
     pub(super) fn sum(&self) -> Duration {
         Duration::from_nanos(self.sum_nanos.get())
     }

@@ -1,15 +1,15 @@
-//! How long something takes, as the v2 API tells it: the last time, and how far apart all of them are.
+//! Latency statistics for the v2 API: latest value, mean, standard deviation, minimum and maximum.
 
 use super::Counter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// In microseconds.
+/// Running latency statistics. All values are stored in microseconds.
 #[derive(Debug)]
 pub(crate) struct Latency {
     count: Counter,
     sum: Counter,
-    /// Sum of the squares.
+    /// Sum of the squared samples.
     squares: Counter,
     last: AtomicU64,
     least: AtomicU64,
@@ -30,7 +30,7 @@ impl Default for Latency {
 }
 
 impl Latency {
-    /// Takes note of something that took `time`.
+    /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         self.count.add(1);
@@ -41,12 +41,12 @@ impl Latency {
         self.most.raise_to(micros);
     }
 
-    /// How often it happened.
+    /// Returns the number of samples.
     pub(crate) fn count(&self) -> u64 {
         self.count.get()
     }
 
-    /// Milliseconds, under etcd's names. All are 0 as long as nothing has happened.
+    /// Returns the statistics in milliseconds, with etcd's field names. All values are 0 until the first sample.
     pub(crate) fn numbers(&self) -> [(&'static str, f64); 5] {
         let count = self.count.get().max(1) as f64;
         let average = self.sum.get() as f64 / count;

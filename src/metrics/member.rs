@@ -1,4 +1,4 @@
-//! What the node counts: raft, the disk, and what entries and watches do.
+//! Metrics of the node: raft, disk, applied entries and watches.
 
 use super::entries::Entries;
 use super::histogram::{DISK, SNAPSHOT};
@@ -8,29 +8,29 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct MemberMetrics {
-    /// How long new entries take to be durable in the journal.
+    /// Time to make new entries durable in the write-ahead log (WAL).
     pub(crate) journal_syncs: Histogram,
-    /// How long the store's transactions take.
+    /// Duration of store transactions.
     pub(crate) store_commits: Histogram,
-    /// How long snapshots take to come in.
+    /// Time to receive a snapshot.
     pub(crate) snapshots: Histogram,
-    /// How often there was a new leader.
+    /// Number of leader changes that this member has seen.
     pub(crate) leader_changes: Counter,
-    /// Since when the leader is known that is, nanoseconds since 1970.
+    /// Time at which this member learned of the current leader, in nanoseconds since the Unix epoch.
     pub(crate) leader_since: AtomicI64,
     /// Raft's commit index.
     pub(crate) committed: Counter,
     pub(crate) proposals: Proposals,
-    /// Batches of entries whose application took long.
+    /// Number of entry batches that were slow to apply.
     pub(crate) slow_applies: Counter,
-    /// Rounds of ReadIndex that had to be asked again.
+    /// Number of ReadIndex requests that were retried after a timeout.
     pub(crate) slow_reads: Counter,
-    /// Reads that were given up without the commit index.
+    /// Number of reads that timed out while waiting for a ReadIndex.
     pub(crate) failed_reads: Counter,
-    /// Heartbeats that found no room on the way to a follower.
+    /// Number of heartbeats dropped because the send queue to a follower was full.
     pub(crate) lost_heartbeats: Counter,
     pub(crate) entries: Entries,
-    /// Changes of keys that watches were told.
+    /// Number of events sent to watches.
     pub(crate) events: Counter,
     pub(crate) peers: Peers,
 }
@@ -56,7 +56,7 @@ impl Default for MemberMetrics {
     }
 }
 
-/// What calls of this member propose.
+/// Counters of the proposals made through this member.
 #[derive(Debug, Default)]
 pub(crate) struct Proposals {
     pending: AtomicU64,
@@ -64,7 +64,7 @@ pub(crate) struct Proposals {
 }
 
 impl Proposals {
-    /// One is on its way.
+    /// Counts a proposal as pending until the returned guard is dropped.
     pub(crate) fn begin(&self) -> Pending<'_> {
         self.pending.fetch_add(1, Ordering::Relaxed);
         Pending {
@@ -73,18 +73,19 @@ impl Proposals {
         }
     }
 
-    /// How many are on their way.
+    /// Returns the number of pending proposals.
     pub(crate) fn pending(&self) -> u64 {
         self.pending.load(Ordering::Relaxed)
     }
 
-    /// How many ended without anybody knowing what became of them.
+    /// Returns the number of proposals that ended with an unknown outcome.
     pub(crate) fn failed(&self) -> u64 {
         self.failed.get()
     }
 }
 
-/// A proposal on its way. Dropped without an answer, it has failed: its caller has given up.
+/// Guard for a pending proposal. If it is dropped without an answer, the caller has given up and the proposal counts as
+/// failed.
 pub(crate) struct Pending<'m> {
     proposals: &'m Proposals,
     is_answered: bool,

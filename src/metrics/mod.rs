@@ -1,6 +1,6 @@
-//! What a member counts of itself, for whoever watches over it: numbers that everybody may raise at once, without a lock, an
-//! allocation or a wait. Each member has its own, since several live in one process in a simulation. [`Page`] puts them into the
-//! form that Prometheus reads. `docs/metrics.md` lists the names.
+//! Metrics of one member. Any task can update them concurrently without locking, allocating or waiting. They are not
+//! global, because a simulation runs several members in one process. [`Page`] renders them in the Prometheus text
+//! format, and `docs/metrics.md` lists their names.
 
 mod calls;
 mod checks;

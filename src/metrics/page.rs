@@ -1,15 +1,15 @@
-//! Metrics in Prometheus' text format. A name stands there as it is given, be it good style or not: etcd's are what dashboards and
-//! alerts ask for.
+//! Renders metrics in the Prometheus text format. Names are written unchanged, even where they break Prometheus
+//! conventions, because dashboards and alerts rely on etcd's names.
 
 use super::Histogram;
 use prometheus::TextEncoder;
 use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
 use std::time::Duration;
 
-/// What tells the values of one name apart.
+/// Label pairs that distinguish the series of one metric.
 pub(crate) type Labels = Vec<LabelPair>;
 
-/// Labels, in the order of their names.
+/// Builds a label set. The pairs must be sorted by name.
 pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
     let pairs = pairs.into_iter().map(|(name, value)| {
         let mut pair = LabelPair::default();
@@ -20,24 +20,24 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
     pairs.collect()
 }
 
-/// What is answered to one question.
+/// The metrics returned for one scrape.
 #[derive(Default)]
 pub(crate) struct Page(Vec<MetricFamily>);
 
 impl Page {
-    /// A number that only grows, until the member starts again.
+    /// Adds a counter, which only increases until the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
         self.counters(name, help, [(Labels::new(), value)]);
     }
 
-    /// A time that only grows, in seconds.
+    /// Adds a counter that measures time, in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
         let metric = counted(Labels::new(), seconds(value));
         self.add(name, help, MetricType::COUNTER, vec![metric]);
     }
 
-    /// The same for each of several things.
+    /// Adds a counter with one series per label set.
     pub(crate) fn counters(
         &mut self,
         name: &str,
@@ -49,12 +49,12 @@ impl Page {
         self.add(name, help, MetricType::COUNTER, metrics.collect());
     }
 
-    /// A number that rises and falls.
+    /// Adds a gauge.
     pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) {
         self.gauges(name, help, [(Labels::new(), value)]);
     }
 
-    /// The same for each of several things.
+    /// Adds a gauge with one series per label set.
     pub(crate) fn gauges(
         &mut self,
         name: &str,
@@ -71,7 +71,7 @@ impl Page {
         self.add(name, help, MetricType::GAUGE, metrics.collect());
     }
 
-    /// How long something takes, for each of several things.
+    /// Adds a latency histogram with one series per label set.
     pub(crate) fn histograms<'h>(
         &mut self,
         name: &str,
@@ -87,7 +87,7 @@ impl Page {
     }
 
     fn add(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
-        // Where there is nothing to tell, the name is left out as well.
+        // A metric without any series is omitted entirely.
         if metrics.is_empty() {
             return;
         }
@@ -99,7 +99,7 @@ impl Page {
         self.0.push(family);
     }
 
-    /// All of it, in the order of the names.
+    /// Renders all metrics, sorted by name.
     pub(crate) fn text(mut self) -> String {
         self.0
             .sort_unstable_by(|one, other| one.name().cmp(other.name()));
@@ -127,14 +127,15 @@ fn encoded(histogram: &Histogram) -> proto::Histogram {
         })
         .collect();
     let mut encoded = proto::Histogram::default();
-    // Counted after the buckets, so that none of them has more than all.
+    // The total is read after the buckets, so that no bucket exceeds it.
     encoded.set_sample_count(histogram.count());
     encoded.set_sample_sum(seconds(histogram.sum()));
     encoded.set_bucket(buckets);
     encoded
 }
 
-/// In one division, whose result is the number that is nearest: 3.2768 and not 3.2767999999999997.
+/// Converts `time` to seconds with a single division, which gives the nearest float: 3.2768 instead of
+/// 3.2767999999999997.
 fn seconds(time: Duration) -> f64 {
     time.as_nanos() as f64 / 1e9
 }

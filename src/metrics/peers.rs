@@ -1,4 +1,4 @@
-//! What goes to each other member, and comes from there.
+//! Metrics of the traffic to and from each peer.
 
 use super::histogram::ROUND_TRIP;
 use super::latency::Latency;
@@ -7,22 +7,22 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// One other member.
+/// Metrics of the traffic with one peer.
 #[derive(Debug)]
 pub(crate) struct PeerMetrics {
-    /// Bytes of raft's messages and of snapshots.
+    /// Bytes of raft messages and snapshots sent to the peer.
     pub(crate) sent: Counter,
-    /// Likewise.
+    /// Bytes of raft messages and snapshots received from the peer.
     pub(crate) received: Counter,
-    /// Messages that got lost before the network had them.
+    /// Number of messages dropped before they reached the network.
     pub(crate) lost: Counter,
-    /// From a heartbeat to its answer.
+    /// Round-trip times from a heartbeat to its response.
     pub(crate) round_trips: Histogram,
-    /// The same times.
+    /// Statistics of the heartbeat round-trip times, for the v2 API.
     pub(crate) latency: Latency,
-    /// Raft's messages with entries, or to ask how far the other one is.
+    /// Number of append messages sent to the peer, including empty probes.
     pub(crate) appends_sent: Counter,
-    /// Likewise.
+    /// Number of append messages received from the peer, including empty probes.
     pub(crate) appends_received: Counter,
     is_connected: AtomicBool,
 }
@@ -41,35 +41,35 @@ impl PeerMetrics {
         }
     }
 
-    /// Whether there is a stream to it.
+    /// Records whether a stream to the peer is open.
     pub(crate) fn set_connected(&self, is_connected: bool) {
         self.is_connected.store(is_connected, Ordering::Relaxed);
     }
 
-    /// Whether there is a stream to it.
+    /// Whether a stream to the peer is open.
     pub(crate) fn is_connected(&self) -> bool {
         self.is_connected.load(Ordering::Relaxed)
     }
 }
 
-/// Every other member that this one has a way to, by id. Whoever counts looks it up once, and keeps it.
+/// Metrics of every peer that this member has a link to, by id. Callers look a peer up once and keep the `Arc`.
 #[derive(Debug, Default)]
 pub(crate) struct Peers(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 
 impl Peers {
-    /// That member, from now on.
+    /// Returns the metrics of peer `id`, creating them if necessary.
     pub(crate) fn meet(&self, id: u64) -> Arc<PeerMetrics> {
         let mut peers = self.peers();
         let peer = peers.entry(id);
         Arc::clone(peer.or_insert_with(|| Arc::new(PeerMetrics::new())))
     }
 
-    /// That member, if there is a way to it: not everybody who sends something gets a name in the metrics.
+    /// Returns the metrics of peer `id` if it is registered. Unknown senders must not create new series.
     pub(crate) fn known(&self, id: u64) -> Option<Arc<PeerMetrics>> {
         self.peers().get(&id).cloned()
     }
 
-    /// Forgets all others.
+    /// Removes the metrics of every peer for which `is_known` returns false.
     pub(crate) fn keep(&self, is_known: impl Fn(u64) -> bool) {
         self.peers().retain(|id, _| is_known(*id));
     }
@@ -81,7 +81,7 @@ impl Peers {
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<PeerMetrics>>> {
-        // Nothing in there panics half-way but a lack of memory.
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,5 +1,5 @@
-//! What has been done over the v2 API since the member started: changes on every member that applies them, reads and watches where
-//! they were asked for.
+//! Counters of v2 API operations since the member started. Writes are counted on every member that applies them, and
+//! reads and watches on the member that serves them.
 
 use super::Counter;
 use crate::state::v2::{Action, Done, Op, Refusal, Row};
@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 pub(crate) struct V2Counts {
     pub(crate) reads: Outcomes,
-    /// By what they were.
+    /// Outcomes of writes, in the order of `CHANGES`.
     changes: [Outcomes; 6],
     expired: Counter,
     watches: AtomicU64,
 }
 
-/// How often something went well, and how often not.
+/// Success and failure counts of one kind of v2 operation.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     done: Counter,
@@ -31,7 +31,7 @@ impl Outcomes {
     }
 }
 
-/// Kinds of changes, with the names that etcd gives to their numbers.
+/// Kinds of v2 writes, each with the name prefix of its counters in etcd.
 const CHANGES: [(Action, &str); 6] = [
     (Action::Set, "sets"),
     (Action::Delete, "delete"),
@@ -42,7 +42,7 @@ const CHANGES: [(Action, &str); 6] = [
 ];
 
 impl V2Counts {
-    /// An entry was applied.
+    /// Counts an applied v2 entry.
     pub(super) fn applied(&self, op: &Op, applied: &Applied) {
         match (op, &applied.result) {
             (Op::Write(write), Ok(Response::V2(result))) => self.changed(write.action(), result),
@@ -63,17 +63,17 @@ impl V2Counts {
         }
     }
 
-    /// A watch was opened.
+    /// Counts a newly opened watch.
     pub(crate) fn watch(&self) {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A watch has ended.
+    /// Stops counting a watch that has ended.
     pub(crate) fn watch_ended(&self) {
         self.watches.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// All numbers under etcd's names.
+    /// Returns all counters with etcd's field names.
     pub(crate) fn numbers(&self) -> Vec<(String, u64)> {
         let names = CHANGES.iter().map(|(_, name)| *name);
         let all = names.zip(&self.changes).chain([("gets", &self.reads)]);

@@ -1,4 +1,5 @@
-//! What a `Ready` does to state and store: a snapshot in place of everything, committed entries applied, new ones appended.
+//! Carries out a raft `Ready` on the state and the store: installs a snapshot, applies committed entries and appends
+//! new ones.
 
 use super::Outcome;
 use super::conf_change::{command_in, conf_change};
@@ -20,39 +21,42 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// A batch of entries that takes longer to apply counts as slow: the default of etcd's `--warning-apply-duration`, for one entry.
+/// Apply time above which a batch counts as slow. This is the default of etcd's `--warning-apply-duration`, which
+/// applies to a single entry.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Log entries removed after a batch, besides two for each entry of the batch. Thousands at once would delay the next request.
+/// Number of log entries removed after a batch, in addition to two per entry of the batch. Removing thousands at once
+/// would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
-/// Answers that become true once the view has been published.
+/// Results of applying a batch or installing a snapshot. They take effect when the event loop publishes the new view.
 #[derive(Default)]
 pub(super) struct Done {
-    /// Whether anything was applied, or installed.
+    /// Whether an entry was applied or a snapshot was installed.
     pub(super) applied: bool,
-    /// Whether everything that was applied was refused.
+    /// Whether every applied entry was rejected. Only a planted bug reads this field.
     all_refused: bool,
-    /// Whether an entry of a later term than before was applied.
+    /// Whether the first entry of a new term was applied.
     pub(super) term_began: bool,
     /// Whether a snapshot was installed.
     pub(super) installed: bool,
-    /// What the entries did, for watches.
+    /// Effects of each applied entry, for watches.
     pub(super) happened: Vec<Happened>,
-    /// What became of leases.
+    /// New record of each changed lease, by id; `None` for a deleted lease.
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
-    /// What raft must know of the members.
+    /// Accepted membership changes that must be passed to raft.
     pub(super) conf_changes: Vec<ConfChangeV2>,
-    /// Whether a change of who votes or learns was decided, accepted or not.
+    /// Whether a change to the voters or learners was applied, accepted or not.
     pub(super) members_decided: bool,
-    /// Whether the members, or what is known of them, have changed.
+    /// Whether any member record has changed.
     pub(super) members_changed: bool,
-    /// Who gets which outcome.
+    /// Reply channel and outcome for each waiting proposal.
     pub(super) answers: Vec<(oneshot::Sender<Answer>, Outcome)>,
 }
 
 impl Done {
-    /// What publishes the same state once more, in a view that does not keep what the last one does.
+    /// Returns results that publish the unchanged state in a new view, which releases the data pinned by the previous
+    /// view.
     pub(super) fn nothing_new() -> Done {
         Done {
             applied: true,
@@ -61,13 +65,13 @@ impl Done {
     }
 }
 
-/// The replicated state with everything that applying needs.
+/// Owns the replicated state and the storage that committed entries are applied to.
 pub(super) struct Applier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
     pub(super) commits: Commits,
     pub(super) state: State,
-    /// What this member understands.
+    /// This member's version.
     pub(super) version: Version,
     pub(super) digests: Arc<Digests>,
     pub(super) clock: Clock,
@@ -75,10 +79,10 @@ pub(super) struct Applier {
 }
 
 impl Applier {
-    /// Puts a snapshot that has been staged in the place of everything, durably.
+    /// Durably replaces the state and the log with the staged snapshot.
     ///
     /// # Errors
-    /// Any. The state may then be ahead of the store: the member must stop.
+    /// Every error is fatal. The state may be ahead of the store, so the member must stop.
     pub(super) async fn install(
         &mut self,
         snapshot: &SnapshotMetadata,
@@ -109,11 +113,11 @@ impl Applier {
         })
     }
 
-    /// Applies entries that are durable on a quorum. What they do is stored with the next transaction: after a crash they are
-    /// applied again.
+    /// Applies committed entries. Their effects are stored with the next transaction; after a crash before that, the
+    /// entries are applied again.
     ///
     /// # Errors
-    /// Any. The state may then be ahead of the store: the member must stop.
+    /// Every error is fatal. The state may be ahead of the store, so the member must stop.
     pub(super) fn apply(
         &mut self,
         committed: &[Entry],
@@ -135,7 +139,7 @@ impl Applier {
             self.apply_one(entry, &mut done, proposals, observer)?;
         }
         let mut hard_state = log.hard_state().clone();
-        // After a restart raft refuses to have applied more than was committed.
+        // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
         let mut meta = self.state.meta();
         if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(changes_auth) {
@@ -155,7 +159,8 @@ impl Applier {
         Ok(done)
     }
 
-    /// Removes up to `limit` entries from the log's beginning, if enough has been applied, or the cluster has `grown`.
+    /// Removes up to `limit` entries from the start of the log if enough entries have been applied, or if the
+    /// membership has changed (`grown`).
     fn truncate(
         &self,
         grown: bool,
@@ -178,10 +183,11 @@ impl Applier {
         Ok(())
     }
 
-    /// Lets go of the log up to `index`, which has been applied, and syncs the store: before that it uses no room again.
+    /// Truncates the log up to the applied entry `index` and syncs the store, which reuses the freed space only after a
+    /// sync.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn let_go(
         &self,
         index: u64,
@@ -194,10 +200,11 @@ impl Applier {
         self.await_disk(number).await
     }
 
-    /// Appends `entries` to the log and takes a new hard state, and waits until both survive a power cut, if they must.
+    /// Appends `entries` to the log and updates the hard state. Waits until both are durable if there are entries or
+    /// `must_sync` is set.
     ///
     /// # Errors
-    /// Any: whether they are stored is then unknown, so the member must stop.
+    /// Every error is fatal. It is unknown whether the data was stored, so the member must stop.
     pub(super) async fn append(
         &self,
         entries: Vec<Entry>,
@@ -218,14 +225,16 @@ impl Applier {
             };
             times.observe(self.since(began));
         }
-        // Where only the commit index moved, it is worth nothing without the entries that it lets apply.
+        // A change of the commit index alone is not stored here. It is only useful together with the effects of the
+        // entries that it commits.
         log.set_hard_state(hard_state);
         log.appended(entries);
         Ok(())
     }
 
-    /// Journals entries and hard state, and stores them if they cannot wait or take the place of others. Gives the number that
-    /// the disk is to be awaited for, and whether the journal was enough.
+    /// Writes entries and hard state to the write-ahead log (WAL). Uses a store transaction if the entries cannot be
+    /// buffered or replace existing ones. Returns the commit number to wait for, and whether the journal alone was
+    /// enough.
     fn store(
         &self,
         entries: &[Entry],
@@ -251,10 +260,11 @@ impl Applier {
         Ok((number, false))
     }
 
-    /// Removes obsolete versions from the store, which is then synced if `sync` says so. A crash before the next sync brings them back.
+    /// Removes obsolete versions from the store, and syncs it if `sync` is set. A crash before the next sync brings the
+    /// versions back.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn remove_versions(
         &self,
         writes: &[Write],
@@ -276,10 +286,10 @@ impl Applier {
         Ok(())
     }
 
-    /// Stores and syncs all that waits for a transaction.
+    /// Flushes all buffered writes to the store and syncs it.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
         if planted(Bug::DefragmentStoresIndexOnly) {
             return self.await_disk(self.storage.sync_without_writes()?).await;
@@ -288,11 +298,11 @@ impl Applier {
         self.await_disk(number).await
     }
 
-    /// Builds the store anew, without the room that what is gone has left in it. Gives whether that succeeded; if not, the old one
-    /// goes on. Nothing may have been written since [`Applier::sync_store`], so that both stores hold everything.
+    /// Defragments the store by copying it to a new file. Returns whether that succeeded; on failure the old store
+    /// stays in use. Nothing may have been written since [`Applier::sync_store`], so that both stores hold all data.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
         let before = self.storage.size_bytes();
         let rebuilt = match blocking(|| self.build_anew()) {
@@ -317,7 +327,7 @@ impl Applier {
         rebuilt.map_err(|cause| cause.to_string())
     }
 
-    /// Runs a transaction of the store, which blocks on the disk.
+    /// Runs a blocking store transaction and records its duration.
     fn commit<T>(
         &self,
         transaction: impl FnOnce() -> Result<T, StorageError>,
@@ -332,7 +342,7 @@ impl Applier {
         self.clock.mono().saturating_sub(began)
     }
 
-    /// Waits until transaction `number`, which has been synced, survives a power cut.
+    /// Waits until the synced transaction `number` is durable.
     async fn await_disk(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
             return Ok(());
@@ -341,7 +351,7 @@ impl Applier {
         self.commits.note(number).map_err(MemberError::Disk)
     }
 
-    /// Puts the state that has been installed in the store in the place of the one in memory.
+    /// Replaces the in-memory state with the state of the installed snapshot.
     fn restore(&mut self, image: Image, observer: &dyn Observer) -> Result<(), MemberError> {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
@@ -358,10 +368,11 @@ impl Applier {
         self.compare_derived(observer)
     }
 
-    /// In simulations, compares the state with what a start would make of the store.
+    /// In simulation builds, compares the in-memory state with the state that a restart would load from the store, and
+    /// reports the result to the observer.
     ///
     /// # Errors
-    /// The store's.
+    /// Returns an error if the store cannot be written or read.
     pub(super) fn compare_derived(&self, observer: &dyn Observer) -> Result<(), MemberError> {
         if cfg!(simulated) {
             self.storage.store_ahead()?;
@@ -372,7 +383,7 @@ impl Applier {
         Ok(())
     }
 
-    /// Stops before an entry that is not for members of this version.
+    /// Returns an error if this member's version is too old to apply the entry.
     fn check_version(&self, index: u64, command: &Command) -> Result<(), MemberError> {
         let readable = check_readable(self.version, command);
         readable.map_err(|cause| MemberError::Entry { index, cause })?;
@@ -419,7 +430,7 @@ impl Applier {
         done.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
         done.members_changed |= writes.any(|write| matches!(write, Write::Member(..)));
-        // raft never hears of what was refused.
+        // A rejected membership change is never passed to raft.
         let change = observed
             .as_ref()
             .and_then(|command| conf_change(&command.op));
@@ -459,7 +470,7 @@ fn leases_in(writes: &[Write]) -> impl Iterator<Item = (i64, Option<LeaseRecord>
     })
 }
 
-/// For the planted bug that takes the cluster's own identity from memory.
+/// Planted bug: treats a lease expiry that another member proposed as an anonymous request.
 fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
     if let Some(command) = command
         && matches!(command.op, Op::LeaseExpire(..))
@@ -469,7 +480,8 @@ fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
     }
 }
 
-/// For the planted bug that stores some indexes and others not.
+/// Whether `entry` is an auth change. Used only by the planted bug that does not store the applied index for such
+/// entries.
 fn changes_auth(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(

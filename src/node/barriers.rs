@@ -1,32 +1,33 @@
-//! Linearizable reads share ReadIndex rounds: one is outstanding, and whoever comes meanwhile joins the next one, because
-//! only a round that begins after a call began says something about it.
+//! Batches linearizable reads into ReadIndex rounds. At most one round is outstanding. A read that arrives during a
+//! round joins the next one, because a round is valid only for reads that began before it.
 //!
-//! raft drops a round without a word while its leader has not committed in its own term, and messages get lost; so an
-//! outstanding round is asked again until it is answered, each time under a context of its own. The leader registers what
-//! comes from others under a context of its own, too. raft knows requests by their context alone: were one registered
-//! twice, because it was asked again or its message arrived twice, late acknowledgements of the first heartbeats would
-//! confirm a leader that has been deposed since.
+//! Raft silently drops a ReadIndex request until the leader has committed an entry in its own term, and messages can be
+//! lost. An outstanding round is therefore retried until it is answered, each time with a new context. The leader also
+//! prefixes each request from a follower with a new context of its own. Raft identifies requests by context alone. If a
+//! retried or duplicated request were registered twice under one context, late responses to the first heartbeats could
+//! confirm a leader that has since been deposed.
 
 use tokio::sync::oneshot;
 
-/// Ticks until a round is asked again.
+/// Number of ticks after which an unanswered round is retried.
 const ASK_AGAIN_TICKS: u32 = 3;
 
-/// Length of a context: the asker and the number of the question.
+/// Length of a ReadIndex context: the requester's id and the request number.
 const CONTEXT_BYTES: usize = 24;
 
-/// The rounds of one member.
+/// Batches the linearizable reads of one member into ReadIndex rounds.
 pub(super) struct Barriers {
-    /// Says which member asks, and in which of its lives: an answer to a question from before a restart answers nothing.
+    /// Member id and boot nonce. The nonce ensures that a response to a request from before a restart is ignored.
     asker: [u8; 16],
-    /// Contexts made so far.
+    /// Number of contexts created so far.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
     outstanding: Option<Round>,
 }
 
 struct Round {
-    /// Number of its first question. An answer to any of its questions will do, since all were asked after its callers came.
+    /// Number of the round's first request. A response to any of its requests completes the round, because all of them
+    /// were sent after its callers arrived.
     first: u64,
     callers: Vec<oneshot::Sender<u64>>,
     ticks: u32,
@@ -45,12 +46,13 @@ impl Barriers {
         }
     }
 
-    /// `caller` wants the commit index as of some moment from now on.
+    /// Adds `caller` to the next round. The caller receives the commit index as of some time after this call.
     pub(super) fn join(&mut self, caller: oneshot::Sender<u64>) {
         self.joining.push(caller);
     }
 
-    /// The context of a new round, if one is due: to be asked at once.
+    /// Starts a round if callers are waiting and no round is outstanding. Returns the context to pass to raft
+    /// immediately.
     pub(super) fn begin(&mut self) -> Option<Vec<u8>> {
         if self.outstanding.is_some() {
             return None;
@@ -69,27 +71,29 @@ impl Barriers {
         Some(context)
     }
 
-    /// The context under which a leader registers another member's question: the asker finds its own at the end.
+    /// Returns the context under which the leader registers a follower's request. The follower's own context is kept as
+    /// the suffix.
     pub(super) fn stamp(&mut self, question: &[u8]) -> Vec<u8> {
         let mut context = self.context();
         context.extend_from_slice(question);
         context
     }
 
-    /// The answer to the question with this context, stamped or not; one to an earlier round is late and means nothing.
+    /// Completes the outstanding round with `index` if `context` belongs to it, with or without a leader's prefix. A
+    /// late response to an earlier round is ignored.
     pub(super) fn answered(&mut self, context: &[u8], index: u64) {
         let Some(question) = self.own_question(context) else {
             return;
         };
         if let Some(round) = self.outstanding.take_if(|round| question >= round.first) {
             for caller in round.callers {
-                // A caller whose time is over has gone.
+                // The caller may have timed out.
                 let _ = caller.send(index);
             }
         }
     }
 
-    /// A tick: the context under which to ask again, if the round has taken long.
+    /// Advances by one tick. Returns the context for a retry if the outstanding round has taken too long.
     pub(super) fn tick(&mut self) -> Option<Vec<u8>> {
         let round = self.outstanding.as_mut()?;
         round.callers.retain(|caller| !caller.is_closed());
@@ -104,13 +108,14 @@ impl Barriers {
         self.ask_again()
     }
 
-    /// The context under which to ask again at once, since there is a new leader or it has become able to answer.
+    /// Returns the context for an immediate retry of the outstanding round. Used when the leader has changed or has
+    /// become able to answer.
     pub(super) fn ask_again(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
     }
 
-    /// A context that nobody has used.
+    /// Returns a new, unique context.
     fn context(&mut self) -> Vec<u8> {
         self.contexts += 1;
         let mut context = Vec::with_capacity(2 * CONTEXT_BYTES);
@@ -119,7 +124,7 @@ impl Barriers {
         context
     }
 
-    /// The number of this member's question at the end of a context.
+    /// Returns the request number at the end of `context`, if this member created that request since its last start.
     fn own_question(&self, context: &[u8]) -> Option<u64> {
         let start = context.len().checked_sub(CONTEXT_BYTES)?;
         let number = context[start..].strip_prefix(&self.asker)?;

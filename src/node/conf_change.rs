@@ -1,6 +1,6 @@
-//! Changes of who belongs to the cluster, as raft has them: one at a time, each an entry of its own kind with ours in its
-//! context. Whether a change is allowed, and makes sense, is decided where it stands in the log; raft hears only of those that
-//! were accepted.
+//! Converts between membership commands and raft configuration changes. Changes are made one at a time, each as a conf
+//! change entry that carries the command in its context. Apply authorises and validates the change at its log position,
+//! and only accepted changes are passed to raft.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Command, MemberOp, Op};
@@ -8,28 +8,28 @@ use crate::wire::entry::{self, EntryError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 
-/// What speaks against an entry right now.
+/// A temporary condition because of which a proposal is rejected before it is appended to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Hindrance {
-    /// Members are away, and after the change too few might be left.
+    /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
     #[error("unhealthy cluster")]
     Unhealthy,
-    /// The learner has not caught up.
+    /// The learner to be promoted has not caught up with the leader.
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
-    /// Not every member would understand it.
+    /// The entry needs a newer version than some members have.
     #[error("not capable until every member has the newest version")]
     OlderMembers,
 }
 
-/// What became of a proposal at the leader.
+/// The leader's result of trying to append a proposal to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Appended {
-    /// It stands in the log.
+    /// The entry is in the leader's log.
     Yes,
-    /// It certainly does not, and may be tried again.
+    /// The entry was definitely not appended and may be proposed again.
     No,
-    /// It does not, for a reason that its caller should know.
+    /// The entry was not appended, for a reason that must be reported to the caller.
     Hindered(Hindrance),
 }
 
@@ -60,7 +60,7 @@ impl From<pb::ForwardedEntry> for Appended {
     }
 }
 
-/// What raft must do once `op` has been accepted, if it concerns raft.
+/// Returns the raft configuration change for `op`, or `None` if `op` does not change the voters or learners.
 pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     let Op::Member(op) = op else { return None };
     let (kind, id) = match op {
@@ -78,7 +78,7 @@ pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     Some(change)
 }
 
-/// What an entry of either kind asks for; `None` for raft's own.
+/// Decodes the command in a normal or conf change entry. Returns `None` for an entry that raft created itself.
 pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryError> {
     let ours = match entry.get_entry_type() {
         EntryType::EntryNormal => entry.data.clone(),

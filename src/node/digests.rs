@@ -1,31 +1,32 @@
-//! The digests of the last entries that this member has applied. A digest covers every entry up to its index and what it did to
-//! keys, leases, users, roles, tokens and members, so that members who have the same one have the same state.
+//! State digests after the most recently applied entries, for corruption checks. A digest covers every entry up to its
+//! index and its effects on keys, leases, users, roles, tokens and members. Members with equal digests therefore have
+//! equal states.
 
 use crate::state::Meta;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// How many are kept, 8 bytes each: other members are asked within a moment, in which no more entries are applied.
+/// Number of digests kept, 8 bytes each. This is more entries than a member applies during one corruption check.
 const KEPT: usize = 1 << 16;
 
-/// Written by the event loop, read by whoever compares.
+/// The most recent state digests. The event loop writes them and corruption checks read them.
 #[derive(Debug)]
 pub(super) struct Digests(Mutex<Kept>);
 
 #[derive(Debug)]
 struct Kept {
-    /// Index of the newest.
+    /// Log index of the newest digest.
     last: u64,
     digests: VecDeque<u64>,
 }
 
 impl Digests {
-    /// Those of a member that starts, or gets a snapshot, with this state.
+    /// Creates a history that holds only the digest of the state with `meta`.
     pub(super) fn new(meta: &Meta) -> Digests {
         Digests(Mutex::new(Kept::new(meta)))
     }
 
-    /// Takes note of the state after the next entry.
+    /// Records the digest after the next applied entry.
     pub(super) fn applied(&self, meta: &Meta) {
         let mut kept = self.kept();
         kept.last = meta.applied_index;
@@ -35,12 +36,12 @@ impl Digests {
         kept.digests.push_back(meta.digest);
     }
 
-    /// A snapshot is in the place of the state.
+    /// Resets the history after a snapshot has replaced the state.
     pub(super) fn installed(&self, meta: &Meta) {
         *self.kept() = Kept::new(meta);
     }
 
-    /// The digest after the entry at `index`, if it is still known.
+    /// Returns the digest after the entry at `index`, if it is still kept.
     pub(super) fn at(&self, index: u64) -> Option<u64> {
         let kept = self.kept();
         let back = usize::try_from(kept.last.checked_sub(index)?).ok()?;
@@ -49,7 +50,7 @@ impl Digests {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        // Nothing in there panics half-way but a lack of memory.
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! Every cause of work for the event loop.
+//! Input events of the event loop.
 
 use super::conf_change::{Appended, Hindrance};
 use super::proposal::Proposal;
@@ -10,96 +10,96 @@ use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
 pub(super) enum Event {
-    /// One beat of raft's clock.
+    /// One tick of raft's logical clock.
     Tick,
-    /// The member is to stop.
+    /// The member must shut down.
     Stop,
     /// Raft messages from another member.
     Messages(Vec<Message>),
-    /// Messages to this member get lost.
+    /// Messages to the peer with this id are being lost.
     Unreachable(u64),
-    /// A call of this member proposes.
+    /// A proposal from a local call.
     Propose(Proposal),
-    /// A member that may not be known here yet can be reached.
+    /// A peer that may not be in the local membership yet has sent its URL.
     Met {
-        /// Which.
+        /// The peer's raft id.
         id: u64,
-        /// Where.
+        /// The peer's URL.
         url: String,
     },
-    /// Others say that this member has been removed.
+    /// A peer reports that this member has been removed from the cluster.
     Removed,
-    /// Others say that the cluster has this version, and that this member does not understand it.
+    /// A peer reports that the cluster has this version, which is too new for this member.
     Outdated(Version),
-    /// The state of this member is not that of a majority.
+    /// A corruption check found that this member's state cannot match that of a quorum.
     Apart {
-        /// At which applied index.
+        /// Applied index at which the states were compared.
         index: u64,
-        /// Who has another one.
+        /// Ids of the members whose state differs from this member's.
         others: Vec<u64>,
     },
-    /// What was handed to the leader of `term` was certainly not appended.
+    /// A proposal forwarded to the leader of `term` was definitely not appended.
     Refused {
-        /// Which proposal.
+        /// Request id of the proposal.
         request_id: u64,
-        /// In which term it had been sent.
+        /// Term in which the proposal was sent.
         term: u64,
-        /// Why its caller should be told instead of trying again.
+        /// Reason to report to the caller; `None` if the proposal should be retried.
         hindrance: Option<Hindrance>,
     },
-    /// Another member hands over proposals.
+    /// Proposals that another member has forwarded.
     Forwarded(Vec<Forwarded>),
-    /// A call of this member wants the commit index.
+    /// A local call requests the commit index through a ReadIndex.
     ReadIndex(oneshot::Sender<u64>),
-    /// Another member hands over a part of a snapshot.
+    /// A snapshot part from another member.
     SnapshotPart {
-        /// The part; who sent it and for which cluster has been checked.
+        /// The part. Its sender and cluster id have already been validated.
         part: pb::SnapshotPart,
-        /// What the sender is told.
+        /// Channel for the response to the sender.
         answer: oneshot::Sender<pb::SnapshotProgress>,
     },
-    /// A transfer of a snapshot to another member has ended.
+    /// A snapshot transfer to another member has ended.
     SnapshotSent {
-        /// To which.
+        /// Raft id of the receiver.
         to: u64,
-        /// Which snapshot.
+        /// Id of the snapshot.
         id: u64,
-        /// Whether the receiver has all of it, or needs it no more.
+        /// Whether the receiver has the whole snapshot or no longer needs it.
         complete: bool,
     },
-    /// Another member is to lead in place of this one.
+    /// Transfers leadership to the member with this id.
     MoveLeader(u64),
-    /// This member is about to stop, and another voter is to lead in its place; the caller hears whether one will.
+    /// Transfers leadership to another voter before shutdown. The reply is whether a successor was found.
     HandOver(oneshot::Sender<bool>),
-    /// A client wants the room back that the store does not need.
+    /// Defragments the store. The reply is whether that succeeded.
     Defragment(oneshot::Sender<bool>),
-    /// The log's entries up to this index, which have been applied, are kept for nobody any more, and the store is to use the room
-    /// of what is gone.
+    /// Truncates the log up to this applied index, because the entries have exceeded their retention time, and lets the
+    /// store reuse the space.
     Outlived(u64),
     /// A client waits for a physical compaction.
     AwaitCompaction {
         /// The compacted revision.
         revision: i64,
-        /// Is answered once the store has removed the obsolete versions.
+        /// Notified once the store has removed the obsolete versions.
         caller: oneshot::Sender<()>,
     },
-    /// A client wants a backup.
+    /// A client requests a backup.
     Backup(oneshot::Sender<(State, Snapshot)>),
-    /// The derived state is to be compared with the stored one.
+    /// Compares the in-memory derived state with the state in the store.
     #[cfg(simulated)]
     CompareDerived,
 }
 
-/// A proposal of another member.
+/// A proposal that another member has forwarded.
 pub(super) struct Forwarded {
-    /// To be accepted only by the leader of this very term.
+    /// Term of the proposal. Only the leader of exactly this term may append it.
     pub(super) term: u64,
-    /// The log entry, known to be decodable.
+    /// The encoded command, already checked to be decodable.
     pub(super) entry: Bytes,
-    /// Whether raft must know what it asks for.
+    /// Whether the entry is a raft configuration change.
     pub(super) is_conf_change: bool,
-    /// The version that the cluster must have for it.
+    /// Minimum cluster version that the entry requires.
     pub(super) needs: Version,
-    /// What became of it.
+    /// Channel for the result of the append.
     pub(super) answer: oneshot::Sender<Appended>,
 }

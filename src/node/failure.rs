@@ -1,109 +1,110 @@
-//! Why a member stops.
+//! Errors that stop a member or prevent it from starting.
 
 use crate::state::{ValueError, Version};
 use crate::storage::{RestoreError, StorageError};
 use crate::wire::entry::EntryError;
 use std::io;
 
-/// Why a member cannot start, or has stopped. It has then acknowledged nothing that is not durable, and can be started
-/// again once the cause is gone.
+/// A fatal error of a member, at startup or later. Everything that the member has acknowledged is durable, and it can
+/// be restarted once the cause is fixed.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    /// The disk cannot be opened, or did not make durable what it had accepted.
+    /// The disk cannot be opened, or a sync failed.
     #[error("disk: {0}")]
     Disk(#[source] io::Error),
     /// The store cannot be opened.
     #[error("{disk}: {cause}")]
     Open {
-        /// Where it lies.
+        /// Location of the store.
         disk: String,
-        /// What is wrong.
+        /// The underlying storage error.
         #[source]
         cause: StorageError,
     },
-    /// The store cannot be used.
+    /// A store operation failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// A backup cannot be restored.
     #[error(transparent)]
     Restore(#[from] RestoreError),
-    /// Apply could not read what it needs.
+    /// Apply could not read a value from the store.
     #[error(transparent)]
     Value(#[from] ValueError),
-    /// A committed entry cannot be understood. Skipping it would fork the replicas.
+    /// A committed entry cannot be decoded. Skipping it would make the replicas diverge.
     #[error("log entry {index} cannot be applied: {cause}")]
     Entry {
-        /// Where it stands.
+        /// Log index of the entry.
         index: u64,
-        /// What is wrong.
+        /// The decoding error.
         #[source]
         cause: EntryError,
     },
-    /// The member has been removed from the cluster. Nothing is wrong, and nothing can make it start again.
+    /// The member has been removed from the cluster. This is not a fault, but the member can never start again.
     #[error(
         "this member has been removed from the cluster: its data is of no use any more, and it takes a new one to come back"
     )]
     Removed,
-    /// The state differs from that of other members, which no two members' ever should.
+    /// A corruption check found that this member's state differs from that of other members at the same index.
     #[error(
         "the data of this member is corrupt: at index {index} it differs from that of {}; remove this member and add a new one",
         named(others)
     )]
     Apart {
-        /// The applied index at which they were compared.
+        /// Applied index at which the states were compared.
         index: u64,
-        /// Members with another state.
+        /// Ids of the members whose state differs from this member's.
         others: Vec<u64>,
     },
-    /// The member has no data, and founds a cluster with others: they must be asked first whether it has run before.
+    /// The member has no data and bootstraps a cluster with other members. It must first ask them whether it has run
+    /// before.
     #[error("the member has no data, and others must be asked whether it has run before")]
     Blank,
-    /// The cluster has come to a version that this member does not understand.
+    /// The cluster version is newer than this member's version.
     #[error(
         "this member has version {own}, and its cluster has version {cluster}: install that one, or a later one"
     )]
     Outdated {
-        /// The member's.
+        /// This member's version.
         own: Version,
-        /// The cluster's.
+        /// The cluster version.
         cluster: Version,
     },
-    /// The cluster that is to be joined does not tell this member who it is.
+    /// The member has no data and cannot join: its peers did not return its ids, or reported that it has run before.
     #[error("cannot join the cluster: {reason}")]
     CannotJoin {
-        /// What was the last to go wrong.
+        /// Description of the last failure.
         reason: String,
     },
-    /// The leader knows that this member has stored more than it has.
+    /// The leader has recorded an acknowledgement from this member for entries that are missing from its log.
     #[error(
         "the leader knows of {acknowledged} entries stored here, but the log ends at {last_index}: the disk has lost \
          what it had synced"
     )]
     LostEntries {
-        /// Last index that was acknowledged.
+        /// Last index that this member acknowledged, according to the leader.
         acknowledged: u64,
-        /// Last index there is.
+        /// Last index in this member's log.
         last_index: u64,
     },
-    /// The leader has another entry where this member has a committed one.
+    /// The leader's log conflicts with an entry that this member has committed.
     #[error(
         "entry {index} is committed with term {committed} here and has term {leaders} at the leader"
     )]
     Forked {
-        /// Where they differ.
+        /// Log index of the conflict.
         index: u64,
-        /// The term here.
+        /// Term of the committed entry on this member.
         committed: u64,
-        /// The term at the leader.
+        /// Term of the leader's entry.
         leaders: u64,
     },
-    /// raft wants a snapshot installed of which nothing has been staged, which is a defect.
+    /// Raft requested the installation of a snapshot that has not been staged. This is a bug.
     #[error("the snapshot of index {index} is to be installed, but is not there")]
     NotStaged {
         /// The snapshot's index.
         index: u64,
     },
-    /// raft refused its configuration.
+    /// Raft returned an error, such as a rejected configuration.
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
 }

@@ -1,4 +1,4 @@
-//! What the rest of the server holds of a member.
+//! The handle through which the rest of the server uses a running member.
 
 use super::conf_change::{Hindrance, conf_change};
 use super::digests::Digests;
@@ -26,13 +26,13 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// Proposals that may wait at one member. Each holds its entry in memory.
+/// Maximum number of pending proposals on one member. Each holds its entry in memory.
 const PROPOSALS_WAITING_MAX: usize = 10_000;
 
-/// Callers that may wait for a ReadIndex at one member.
+/// Maximum number of callers that wait for a ReadIndex on one member.
 const READS_WAITING_MAX: usize = 50_000;
 
-/// A handle on the running member; clones share it.
+/// A handle to the running member. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Node {
     shared: Arc<Shared>,
@@ -50,7 +50,7 @@ struct Shared {
     reads: Semaphore,
 }
 
-/// What calls share with the event loop, without asking it.
+/// State that request handlers and the event loop share directly, without passing events.
 #[derive(Clone)]
 pub(super) struct Common {
     pub(super) request_ids: Arc<RequestIds>,
@@ -59,16 +59,18 @@ pub(super) struct Common {
     pub(super) watches: Arc<Watches>,
     pub(super) digests: Arc<Digests>,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// What this member understands.
+    /// This member's version.
     pub(super) version: Version,
-    /// Whether the store is being built anew.
+    /// Whether the store is being defragmented.
     pub(super) defragments: Watched<bool>,
-    /// The applied index while this member leads a cluster that has no other, and has applied an entry of its term; else 0.
+    /// The applied index if this member leads a single-member cluster and has applied an entry of its term; otherwise
+    /// 0.
     pub(super) sole_index: Arc<AtomicU64>,
 }
 
 impl Common {
-    /// What begins with the `first` view of a member. `boot_nonce` tells its lives apart.
+    /// Creates the shared state from the member's `first` view. `boot_nonce` is a random number that differs for each
+    /// start.
     pub(super) fn new(
         config: &Config,
         version: Version,
@@ -92,38 +94,39 @@ impl Common {
     }
 }
 
-/// Why the member could not say what became of a request.
+/// An error that prevents the node from returning the result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// No leader was known; a proposal has definitely not been proposed.
+    /// No leader was known. A proposal was definitely not proposed.
     #[error("no leader")]
     NoLeader,
-    /// The time is over, or this member got a snapshot in place of the entry; a proposal may have been applied, or may be
-    /// yet.
+    /// The deadline passed, or this member installed a snapshot that may cover the entry. The outcome of a proposal is
+    /// unknown: it may have been applied, or may still be.
     #[error("request timed out")]
     Timeout,
-    /// The member did not reach an index in time.
+    /// The member did not apply up to the required index before the deadline.
     #[error("request timed out, waiting for the applied index took too long")]
     WaitTimeout,
     /// The member is stopping; a proposal may still be applied.
     #[error("server stopped")]
     Stopped,
-    /// More proposals wait than the member takes; definitely not proposed.
+    /// Too many requests are pending on this member. A proposal was definitely not proposed.
     #[error("too many requests")]
     TooManyRequests,
-    /// Something speaks against a change of the members, or against an entry that not all would understand; definitely not proposed.
+    /// A membership change is unsafe at the moment, or the entry needs a newer cluster version. The entry was
+    /// definitely not proposed.
     #[error(transparent)]
     Hindered(#[from] Hindrance),
-    /// The entry is larger than `max_request_bytes`; definitely not proposed.
+    /// The entry is larger than `max_request_bytes` and was definitely not proposed.
     #[error("request is too large")]
     TooLarge,
-    /// Another member leads, or none.
+    /// This member is not the leader.
     #[error("not leader")]
     NotLeader,
-    /// The store could not be built anew, and is as before.
+    /// Defragmentation failed, and the store is unchanged.
     #[error("the store could not be built anew")]
     NotDefragmented,
-    /// The successor did not lead in time; it may do so yet.
+    /// The leadership transfer did not finish before the deadline. It may still succeed.
     #[error("request timed out, leader transfer took too long")]
     TransferTimeout,
 }
@@ -153,78 +156,81 @@ impl Node {
         }
     }
 
-    /// How the member runs.
+    /// Returns the member's configuration.
     pub fn config(&self) -> &Config {
         &self.shared.config
     }
 
-    /// Who watches the member.
+    /// Returns the observer that receives the member's events.
     pub fn observer(&self) -> &dyn Observer {
         self.shared.observer.as_ref()
     }
 
-    /// The member's raft id.
+    /// Returns the member's raft id.
     pub fn member_id(&self) -> u64 {
         self.shared.config.member_id
     }
 
-    /// The version that it stands for. The cluster's, which may be lower, is part of the state.
+    /// Returns this member's version. The cluster version, which may be lower, is part of the replicated state.
     pub fn version(&self) -> Version {
         self.shared.common.version
     }
 
-    /// The newest published view.
+    /// Returns the newest published view.
     pub fn view(&self) -> Arc<View> {
         self.shared.view.get()
     }
 
-    /// For Status; never waits.
+    /// Returns the member's current raft and storage status, without waiting.
     pub fn status(&self) -> NodeStatus {
         *self.shared.status.borrow()
     }
 
-    /// What the member counts.
+    /// Returns the member's metrics.
     pub(crate) fn metrics(&self) -> &MemberMetrics {
         &self.shared.common.metrics
     }
 
-    /// Whether the store is being built anew, during which the member does nothing else.
+    /// Returns a watched flag that is true during defragmentation, when the member does no other work.
     pub fn defragments(&self) -> &Watched<bool> {
         &self.shared.common.defragments
     }
 
-    /// A request id that no member and no restart repeats.
+    /// Returns a request id that is unique across members and restarts.
     pub fn next_request_id(&self) -> u64 {
         self.shared.common.request_ids.next()
     }
 
-    /// Asks the member to compare what it derived from the stored state with what a start would derive, and to tell its
-    /// observer. For simulations.
+    /// Makes the member compare its in-memory derived state with the state that a restart would derive, and report the
+    /// result to its observer. Only in simulation builds.
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
-        // A member that is too busy, or stopping, is not worth waiting for.
+        // The comparison is skipped if the member is overloaded or stopping.
         let _ = self.submit(Event::CompareDerived);
     }
 
-    /// A call has presented a token that is alive here: its use is reported through the log, so that it lives on.
+    /// Records that a call presented a valid token. The use is reported through the log, which extends the token's
+    /// lifetime.
     pub fn token_used(&self, key: TokenKey) {
         self.shared.common.token_uses.note(key);
     }
 
-    /// Where watches are opened.
+    /// Returns the registry of the member's open watches.
     pub fn watches(&self) -> &Arc<Watches> {
         &self.shared.common.watches
     }
 
-    /// How long a lease lives on without a renewal, by this member's clock; `None` if it knows of no such lease.
+    /// Returns the remaining time of lease `id` by this member's clock, or `None` if the member does not know the
+    /// lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
         self.shared.common.lease_clock.left(id)
     }
 
-    /// A view that holds everything acknowledged before the call: one shared ReadIndex, then a wait until it is applied.
+    /// Returns a view that contains every write acknowledged before this call. Performs a shared ReadIndex and waits
+    /// until that index is applied.
     ///
     /// # Errors
-    /// Those of [`Node::read_index`], and [`NodeError::WaitTimeout`].
+    /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the index is not applied in time.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
@@ -232,8 +238,9 @@ impl Node {
         Ok(view)
     }
 
-    /// As [`Node::barrier`], but the only member of a cluster does not wake its event loop: nobody else can have acknowledged
-    /// anything. So this is no proof that the event loop works, which health checks need.
+    /// Returns an up-to-date view like [`Node::barrier`], but skips the ReadIndex in a single-member cluster, where no
+    /// other member can acknowledge writes. Success therefore does not prove that the event loop is running, so health
+    /// checks must not use this method.
     pub(crate) async fn linearizable_view(
         &self,
         deadline: Instant,
@@ -245,7 +252,7 @@ impl Node {
         self.wait_applied(index, deadline).await
     }
 
-    /// Whether the member may answer from its own state (see [`Startup`]). Once true, it stays true.
+    /// Whether the member may serve from its local state (see [`Startup`]). Once true, it stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.shared.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
@@ -254,10 +261,10 @@ impl Node {
         startup.is_finished()
     }
 
-    /// Waits until [`Node::has_caught_up`].
+    /// Waits until [`Node::has_caught_up`] is true.
     ///
     /// # Errors
-    /// Those of [`Node::barrier`].
+    /// Returns the errors of [`Node::barrier`].
     pub(crate) async fn wait_until_caught_up(&self, deadline: Instant) -> Result<(), NodeError> {
         let startup = &self.shared.startup;
         let replayed = self.view_that(|view| startup.has_replayed(view, self.config()));
@@ -270,10 +277,12 @@ impl Node {
         Ok(())
     }
 
-    /// One shared ReadIndex, without the wait: the cluster's commit index at some moment during the call.
+    /// Performs a shared ReadIndex and returns the cluster's commit index at some point during the call. Does not wait
+    /// until that index is applied.
     ///
     /// # Errors
-    /// [`NodeError::NoLeader`], [`NodeError::Timeout`], [`NodeError::TooManyRequests`], [`NodeError::Stopped`].
+    /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
+    /// overload, and [`NodeError::Stopped`] if the member stops.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
         let _permit = permit(&self.shared.reads)?;
         let (caller, index) = oneshot::channel();
@@ -288,10 +297,10 @@ impl Node {
         })
     }
 
-    /// A view at `index` or later.
+    /// Waits until `index` is applied and returns a view at that index or later.
     ///
     /// # Errors
-    /// [`NodeError::WaitTimeout`], [`NodeError::Stopped`].
+    /// Returns [`NodeError::WaitTimeout`] at the deadline, and [`NodeError::Stopped`] if the member stops.
     pub async fn wait_applied(
         &self,
         index: u64,
@@ -308,16 +317,18 @@ impl Node {
         }
     }
 
-    /// The first view, from now on, that is `enough`; `None` if the member stops before.
+    /// Waits for a view that satisfies `enough`, starting with the current one. Returns `None` if the member stops
+    /// first.
     pub async fn view_that(&self, mut enough: impl FnMut(&View) -> bool) -> Option<Arc<View>> {
         self.shared.view.wait_for(|view| enough(view)).await
     }
 
-    /// The state as it is now, and a backup of it, read in the `background`. While that is held, the store cannot reuse the space of
-    /// what changes.
+    /// Returns the current state and a backup of it, which is prepared on `background`. While the backup is held, the
+    /// store cannot reuse the space of data that changes.
     ///
     /// # Errors
-    /// [`NodeError::Timeout`], [`NodeError::Stopped`], also where the store cannot be read: the member then ends.
+    /// Returns [`NodeError::Timeout`] at the deadline. Returns [`NodeError::Stopped`] if the member stops, which it
+    /// also does if the store cannot be read.
     pub async fn backup(
         &self,
         deadline: Instant,
@@ -332,10 +343,10 @@ impl Node {
         Ok((state, backup.map_err(|_| NodeError::Stopped)?))
     }
 
-    /// Lets the cluster know that something is wrong with member `id`.
+    /// Raises `alarm` for member `id` through the log.
     ///
     /// # Errors
-    /// As [`Node::propose`].
+    /// Returns the errors of [`Node::propose`].
     pub async fn raise_alarm(
         &self,
         id: u64,
@@ -351,28 +362,31 @@ impl Node {
         self.propose(command, deadline).await.map(drop)
     }
 
+    /// Checks that this member believes itself to be the leader.
+    ///
     /// # Errors
-    /// [`NodeError::NotLeader`] unless this member leads, as far as it knows.
+    /// Returns [`NodeError::NotLeader`] if it does not.
     pub fn check_leads(&self) -> Result<(), NodeError> {
         let leads = self.status().leader == self.member_id();
         leads.then_some(()).ok_or(NodeError::NotLeader)
     }
 
-    /// Hands leadership over to member `to`, and waits until this member knows that it leads. raft gives up after an election's
-    /// time; proposals wait meanwhile.
+    /// Transfers leadership to member `to` and waits until this member sees `to` as the leader. Raft aborts the
+    /// transfer after one election timeout. Proposals wait during the transfer.
     ///
     /// # Errors
-    /// [`NodeError::TransferTimeout`], [`NodeError::Stopped`], [`NodeError::TooManyRequests`].
+    /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
+    /// [`NodeError::Stopped`] if the member has stopped.
     pub async fn move_leader(&self, to: u64, deadline: Instant) -> Result<(), NodeError> {
         self.submit(Event::MoveLeader(to))?;
         self.await_leader(|leader| leader == to, deadline).await
     }
 
-    /// Hands leadership over to another voter before this member stops, if it leads and there is one. Waits for at most an
-    /// election's time.
+    /// Transfers leadership to another voter before shutdown, if this member is the leader and another voter exists.
+    /// Waits for at most one election timeout.
     ///
     /// # Errors
-    /// Those of [`Node::move_leader`].
+    /// Returns the errors of [`Node::move_leader`].
     pub async fn hand_over(&self) -> Result<(), NodeError> {
         let (caller, successor) = oneshot::channel();
         self.submit(Event::HandOver(caller))?;
@@ -385,7 +399,7 @@ impl Node {
         self.await_leader(is_other, deadline).await
     }
 
-    /// Waits until this member knows the leader that is wanted.
+    /// Waits until the id of the known leader satisfies `is_wanted`.
     async fn await_leader(
         &self,
         is_wanted: impl Fn(u64) -> bool,
@@ -400,11 +414,12 @@ impl Node {
         Ok(())
     }
 
-    /// Builds the store anew, so that the file is as small as what it holds, however long that takes. The member does nothing else
-    /// meanwhile; one that leads may lose that to another.
+    /// Defragments the store to shrink its file, without a timeout. The member does no other work meanwhile, so a
+    /// leader may lose its leadership.
     ///
     /// # Errors
-    /// [`NodeError::NotDefragmented`], [`NodeError::Stopped`], [`NodeError::TooManyRequests`].
+    /// Returns [`NodeError::NotDefragmented`] if defragmentation fails, [`NodeError::TooManyRequests`] on overload, and
+    /// [`NodeError::Stopped`] if the member stops.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         let (caller, done) = oneshot::channel();
         self.submit(Event::Defragment(caller))?;
@@ -415,11 +430,11 @@ impl Node {
         }
     }
 
-    /// Waits until this member has caught up with a quorum, and makes known what it is called and where clients reach it,
-    /// unless the cluster knows.
+    /// Waits until this member has caught up with a quorum, then publishes its name and client URLs unless the cluster
+    /// already has them.
     ///
     /// # Errors
-    /// Those of [`Node::barrier`] and [`Node::propose`].
+    /// Returns the errors of [`Node::barrier`] and [`Node::propose`].
     pub async fn introduce(&self, deadline: Instant) -> Result<(), NodeError> {
         let view = self.barrier(deadline).await?;
         let config = self.config();
@@ -443,16 +458,17 @@ impl Node {
         Ok(())
     }
 
-    /// Proposes, at this member or through the leader, and waits until this member has applied the entry. Proposed again
-    /// only while it is certain that the entry has not been, and will not be, applied.
+    /// Proposes `command`, forwarding it to the leader if necessary, and waits until this member has applied it. The
+    /// command is proposed again only when it is certain that the earlier attempt was not applied and never will be.
     ///
     /// # Errors
-    /// Any but [`NodeError::WaitTimeout`].
+    /// Each [`NodeError`] documents whether the command may still be applied. [`NodeError::WaitTimeout`] is never
+    /// returned.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, NodeError> {
         let _permit = permit(&self.shared.proposals)?;
         let entry = entry::encode(&command);
         let bytes_max = match command.op {
-            // As much as came in, which its transport has limited.
+            // The transport has already limited the size of a v2 request.
             Op::V2(_) => REQUEST_BYTES_MAX,
             _ => self.shared.config.max_request_bytes,
         };
@@ -484,8 +500,9 @@ impl Node {
         }
     }
 
-    /// Gives the version that the cluster must have for an entry. A new cluster gets it in a moment, so that is waited for; whoever
-    /// upgrades one takes longer.
+    /// Returns the cluster version that an entry requires, after waiting up to one election timeout for the cluster to
+    /// reach it. The wait covers a new cluster, which raises its version right after startup, but not a rolling
+    /// upgrade.
     async fn await_version(
         &self,
         command: &Command,
@@ -507,7 +524,7 @@ impl Node {
         }
     }
 
-    /// The digest of the log up to `index`, if that was applied here not long ago.
+    /// Returns the state digest at `index`, if this member applied that entry recently.
     pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
         self.shared.common.digests.at(index)
     }
@@ -529,7 +546,7 @@ fn permit(semaphore: &Semaphore) -> Result<SemaphorePermit<'_>, NodeError> {
         .map_err(|_| NodeError::TooManyRequests)
 }
 
-/// Awaits `future`, but not beyond `deadline`. (The simulated tokio has no `timeout_at`.)
+/// Awaits `future` until `deadline`, and returns `None` on timeout. The simulated tokio has no `timeout_at`.
 async fn within<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()

@@ -1,7 +1,7 @@
-//! The raft log as raft-rs wants to see it: the newest entries from memory, older ones from the store.
+//! Implements the raft-rs storage interface. The newest entries are served from memory and older ones from the store.
 //!
-//! raft-rs turns an error from its storage into a panic. So a failing store is noted here and raft is given an answer that
-//! changes nothing; the event loop looks at [`Log::take_failure`] before it acts on anything raft says next, and stops.
+//! raft-rs panics on a storage error. A store failure is therefore recorded here, and raft gets a harmless result. The
+//! event loop checks [`Log::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
 use super::snapshot::offers::Offers;
 use crate::storage::{Loaded, LogSize, Storage, StorageError};
@@ -12,41 +12,42 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Entries kept in memory. A follower that is further behind is served from the store.
+/// Maximum number of entries cached in memory. A follower that lags further is served from the store.
 const TAIL_ENTRIES_MAX: usize = 4096;
 
-/// Bytes of entries kept in memory.
+/// Maximum total size of the entries cached in memory, in bytes.
 const TAIL_BYTES_MAX: usize = 16 << 20;
 
-/// Applied entries that stay in the log for members that lag a little: etcd's `DefaultSnapshotCatchUpEntries`. Never more
-/// than half of `--snapshot-count`.
+/// Maximum number of applied entries kept in the log for slightly lagging followers (etcd's
+/// `DefaultSnapshotCatchUpEntries`). The log also keeps no more than half of `--snapshot-count`.
 const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
-/// Bytes of applied entries that may stay in the log whatever else is stored. It may always have a share of what the keys take: a
-/// member that needs what is gone gets all of those instead.
+/// Minimum size limit of the log, in bytes. The actual limit is the larger of this value and `1 / SHARE_OF_KEYS` of the
+/// key-value data, because a follower that needs truncated entries must receive all of that data as a snapshot.
 const BYTES_MIN: u64 = 64 << 20;
 const SHARE_OF_KEYS: u64 = 4;
 
-/// Entries removed in one transaction, so that a much lower `--snapshot-count` than before does not hold up a member.
+/// Maximum number of entries removed in one transaction, so that a sharply lowered `--snapshot-count` does not stall
+/// the member.
 const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
 
-/// What of the log is in the store.
+/// The stored raft log, with an in-memory cache of its newest entries and its terms.
 pub(super) struct Log {
     storage: Storage,
     hard_state: HardState,
     conf_state: ConfState,
     first_index: u64,
     last_index: u64,
-    /// First index of each term, in order: an answer to any question about terms without the disk. The first one covers
-    /// the entry before the log's first.
+    /// First index and term number of each term, in order, so that term lookups need no disk access. The first element
+    /// covers the entry just before the start of the log.
     terms: Vec<(u64, u64)>,
     tail: Tail,
     size: LogSize,
-    /// Applied entries after which the log is truncated.
+    /// Number of applied entries after which the log is truncated.
     snapshot_count: u64,
-    /// Applied entries up to this index go whatever their number.
+    /// Applied entries up to this index are truncated even if `snapshot_count` has not been reached.
     outlived: u64,
-    /// Snapshots for members that need what is gone.
+    /// Snapshots offered to followers that need truncated entries.
     offers: RefCell<Offers>,
     failure: RefCell<Option<StorageError>>,
 }
@@ -74,39 +75,41 @@ impl Log {
         }
     }
 
-    /// What went wrong since the last call; whatever raft concluded meanwhile must not be acted on.
+    /// Returns the storage error recorded since the last call. If there is one, the caller must not act on raft's
+    /// output since then.
     pub(super) fn take_failure(&self) -> Option<StorageError> {
         self.failure.borrow_mut().take()
     }
 
-    /// Term, vote and commit index as of the newest transaction, or newer in what need not be durable.
+    /// Returns the term, vote and commit index. Fields that need not be durable may be newer than the last transaction.
     pub(super) fn hard_state(&self) -> &HardState {
         &self.hard_state
     }
 
-    /// Takes note of a hard state. Whether it has been stored, too, is the caller's concern.
+    /// Updates the in-memory hard state. The caller is responsible for storing it.
     pub(super) fn set_hard_state(&mut self, hard_state: HardState) {
         self.hard_state = hard_state;
     }
 
-    /// Every voter's id.
+    /// Returns the ids of all voters.
     pub(super) fn voters(&self) -> &[u64] {
         &self.conf_state.voters
     }
 
-    /// Last index in the store.
+    /// Returns the last index in the store.
     pub(super) fn stored_last_index(&self) -> u64 {
         self.last_index
     }
 
-    /// Whether `entries` come behind the log's end, in place of nothing.
+    /// Whether `entries` start after the end of the log, so that they replace no existing entry.
     pub(super) fn is_continued_by(&self, entries: &[Entry]) -> bool {
         entries
             .first()
             .is_none_or(|first| first.index > self.last_index)
     }
 
-    /// Takes note of entries that have been stored: where they overlap with the log, they replace all of it from there on.
+    /// Records entries that have been stored. If they overlap the log, they replace everything from their first index
+    /// on.
     pub(super) fn appended(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         assert!(first.index <= self.last_index + 1, "the log has no gap");
@@ -129,15 +132,16 @@ impl Log {
         }
     }
 
-    /// Takes note that nobody needs the entries up to `index`, which has been applied.
+    /// Marks the applied entries up to `index` for truncation.
     pub(super) fn outlive(&mut self, index: u64) {
         self.outlived = index;
     }
 
-    /// What can go from the log's beginning now that `applied` has been applied, and the term of the last entry of it.
+    /// Returns the range of entries that can be truncated once index `applied` is applied, and the term of the last
+    /// entry in it.
     ///
-    /// The very first entry goes as soon as others may belong to the cluster (`grown`): the state before it is known to those only that the
-    /// cluster was created with, and without that entry the log gives anybody else the state instead.
+    /// The very first entry is truncated as soon as the membership changes (`grown`). Only the initial members know the
+    /// state before that entry, and truncating it forces raft to send new members a snapshot.
     pub(super) fn truncatable(&self, applied: u64, grown: bool) -> Option<(Range<u64>, u64)> {
         let are_many = applied >= self.first_index.saturating_add(self.snapshot_count);
         let kept = CATCH_UP_ENTRIES_MAX.min(self.snapshot_count / 2);
@@ -154,7 +158,8 @@ impl Log {
         Some((self.first_index..first, term))
     }
 
-    /// The first `limit` entries of [`Log::truncatable`], and the term of the last one. The others remain truncatable.
+    /// Returns the first `limit` entries of [`Log::truncatable`] and the term of the last one. The rest stay
+    /// truncatable for later steps.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,
@@ -167,7 +172,8 @@ impl Log {
         Some((gone.start..end, self.term_at(end - 1)?))
     }
 
-    /// The first applied entry that stays for the sake of the log's size, which then is half of what it may be.
+    /// Returns the first index to keep in order to shrink the log to half of its size limit, or 0 if the log is within
+    /// the limit. Unapplied entries are always kept.
     fn first_light(&self, applied: u64) -> u64 {
         let most = BYTES_MIN.max(self.storage.kept_bytes() / SHARE_OF_KEYS);
         if self.size.bytes() <= most {
@@ -176,7 +182,8 @@ impl Log {
         self.size.first_within(most / 2).min(applied + 1)
     }
 
-    /// The first entry that stays, if it may be `wanted`.
+    /// Lowers `wanted`, the desired new first index, to respect the batch limit and to keep the entries after any
+    /// offered snapshot.
     fn first_to_keep(&self, wanted: u64) -> u64 {
         let offered = self.offers.borrow().lowest_index().unwrap_or(u64::MAX);
         wanted
@@ -184,7 +191,7 @@ impl Log {
             .min(offered.saturating_add(1))
     }
 
-    /// Takes note that the log begins at `first_index` now, which is not beyond its end.
+    /// Records that the log has been truncated and starts at `first_index`, which is at most one past its last index.
     pub(super) fn truncated(&mut self, first_index: u64) {
         assert!(first_index > self.first_index, "only more can go");
         assert!(
@@ -192,7 +199,7 @@ impl Log {
             "only what there is can go"
         );
         self.first_index = first_index;
-        // The last term that begins at the entry before the first, or earlier, covers that entry.
+        // Keep the last term that starts before `first_index`, because it covers the entry just before the log.
         let covering = self
             .terms
             .partition_point(|(start, _)| *start < first_index);
@@ -201,12 +208,12 @@ impl Log {
         self.size.forget_before(first_index);
     }
 
-    /// The snapshots that are offered to other members.
+    /// Returns the snapshots offered to other members.
     pub(super) fn offers(&mut self) -> &mut Offers {
         self.offers.get_mut()
     }
 
-    /// Takes note that the state of `snapshot` has been installed in place of all entries.
+    /// Records that `snapshot` has been installed and replaces all entries.
     pub(super) fn installed(&mut self, snapshot: &SnapshotMetadata) {
         self.first_index = snapshot.index + 1;
         self.last_index = snapshot.index;
@@ -216,7 +223,7 @@ impl Log {
         self.conf_state = snapshot.get_conf_state().clone();
     }
 
-    /// The term of an entry of the log, or of the one before its first; `None` outside of that.
+    /// Returns the term of an entry in the log or of the entry just before it; `None` for any other index.
     pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         if index + 1 < self.first_index || index > self.last_index {
             return None;
@@ -280,7 +287,7 @@ impl raft::Storage for Log {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        // The entry before the first is known, too; before the very first one there is nothing, of term 0.
+        // The term of the entry just before the log is known too. Index 0 has term 0.
         if index + 1 < self.first_index {
             return Err(raft::StorageError::Compacted.into());
         }
@@ -311,7 +318,8 @@ impl raft::Storage for Log {
     }
 }
 
-/// The newest entries, without a gap up to the log's end; both its limits hold after every push.
+/// In-memory cache of the newest entries, contiguous up to the end of the log. Its count and size limits hold after
+/// every push.
 #[derive(Default)]
 struct Tail {
     entries: VecDeque<Entry>,
@@ -355,7 +363,7 @@ impl Tail {
         }
     }
 
-    /// Entries of `[low, high)`, which must lie within the tail.
+    /// Returns the entries in `[low, high)`. The range must lie within the cache.
     fn range(&self, low: u64, high: u64) -> impl Iterator<Item = &Entry> {
         let skip = self
             .first_index()
@@ -471,7 +479,7 @@ mod tests {
         );
     }
 
-    /// Truncates as a commit does, and gives what went.
+    /// Truncates the log as apply does, and returns the removed range.
     fn truncate(log: &mut Log, applied: u64) -> Option<Range<u64>> {
         let (gone, term) = log.truncatable(applied, false)?;
         let transaction = log.storage.begin(Durability::Deferred).unwrap();
@@ -539,7 +547,7 @@ mod tests {
         log.outlive(3);
         assert_eq!(truncate(&mut log, 5), Some(1..4));
         assert_eq!(truncate(&mut log, 6), None);
-        // As many as ever go where that is more, also after a step that takes only some.
+        // Truncation by count still applies if it removes more, and it continues after a partial step.
         assert_eq!(log.truncation_step(20, false, 8), Some((4..12, 1)));
         log.truncated(12);
         assert_eq!(truncate(&mut log, 20), Some(12..16));
@@ -556,7 +564,7 @@ mod tests {
         append(&mut log, entries(megabytes + 1..=megabytes + 1, 1, 1 << 20));
         let half = megabytes / 2;
         assert_eq!(truncate(&mut log, megabytes + 1), Some(1..half + 2));
-        // What has not been applied stays.
+        // Unapplied entries are kept.
         append(&mut log, entries(megabytes + 2..=3 * megabytes, 1, 1 << 20));
         let applied = megabytes + 2;
         assert_eq!(truncate(&mut log, applied), Some(half + 2..applied + 1));
@@ -577,7 +585,7 @@ mod tests {
     fn a_failing_store_is_noted_instead_of_told() {
         let mut log = log();
         append(&mut log, entries(1..=3, 1, 10));
-        // An entry that the store does not have.
+        // Pretend that the log has an entry that is missing from the store.
         log.tail.truncate(1);
         log.last_index = 4;
         assert_eq!(read(&log, 1, 5, None), []);

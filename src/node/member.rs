@@ -1,4 +1,4 @@
-//! Starting a member: from what its disk says to a running event loop.
+//! Starts a member: opens its store, restores its state and spawns the event loop.
 
 use super::apply::Applier;
 use super::barriers::Barriers;
@@ -33,39 +33,44 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Events that wait for the loop. While it waits for the disk, this much arrives before calls are refused.
+/// Capacity of the event loop's queue. While the loop waits for the disk, this many events can arrive before calls are
+/// rejected.
 const EVENTS_WAITING_MAX: usize = 8192;
 
-/// Appends to one follower that may be unanswered: replication is pipelined up to here.
+/// Maximum number of unacknowledged appends pipelined to one follower.
 const INFLIGHT_APPENDS_MAX: usize = 256;
 
-/// Bytes of entries that may wait for a quorum; more is refused until some have committed.
+/// Maximum size of uncommitted entries, in bytes. Above it, raft drops proposals until some entries commit.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 
-/// Bytes of entries applied in one transaction, so that a long replay leaves room for ticks.
+/// Maximum size of the entries applied in one batch, in bytes, so that a long replay does not starve ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
-/// A started member.
+/// A started member: its handle, its services and its event loop task.
 pub struct Member {
-    /// The handle for everyone else.
+    /// Handle through which the rest of the server uses the member.
     pub node: Node,
-    /// What other members call.
+    /// The gRPC service for peers.
     pub peers: PeerService,
-    /// Compares its state with that of others.
+    /// Corruption checker, which compares this member's state with that of its peers.
     pub comparison: Comparison,
-    /// Compacts what is older than the member was told to keep.
+    /// Automatic compactor, which removes history older than the configured retention.
     pub compaction: Compaction,
-    /// Ends when the member has been told to stop, or cannot go on.
+    /// The event loop task. It ends on shutdown or on a fatal error.
     pub task: JoinHandle<Result<(), MemberError>>,
 }
 
 impl Member {
-    /// Opens the store and starts the event loop, which runs until `stop` holds `true` or its sender is gone. The store is created for
-    /// a member that joins a cluster, is alone in it, or leaves nothing there by which others could know it; anybody else who has
-    /// none asks first ([`ask_others`](super::ask_others)), and then starts with [`Member::start_as`].
+    /// Opens the store and starts the event loop, which runs until `stop` is `true` or its sender is dropped.
+    ///
+    /// A missing store is created if the member joins a running cluster, is the only member, or advertises no client
+    /// URLs by which peers could recognise it. Any other member without a store must first call
+    /// [`ask_others`](super::ask_others) and then start with [`Member::start_as`].
     ///
     /// # Errors
-    /// [`MemberError::Blank`], [`MemberError::CannotJoin`], [`MemberError::Removed`], [`MemberError::Disk`], [`MemberError::Open`], [`MemberError::Storage`], [`MemberError::Raft`].
+    /// Returns [`MemberError::Blank`] if the peers must be asked first, [`MemberError::CannotJoin`] if joining fails,
+    /// and [`MemberError::Removed`] if the member has been removed. Disk, store and raft failures are returned as
+    /// [`MemberError::Disk`], [`MemberError::Open`], [`MemberError::Storage`] or [`MemberError::Raft`].
     pub async fn start(
         config: Config,
         disk: Disk,
@@ -78,11 +83,13 @@ impl Member {
         Member::start_as(how, config, disk, clock, observer, to_peers, stop).await
     }
 
-    /// The same for a member of a certain age, which may stand for another version than its build's. If it `is_unknown`, the others have
-    /// said so, and its store is created if there is none.
+    /// Starts a member like [`Member::start`], with explicit version settings that may differ from the build's version.
+    /// Set `is_unknown` once the peers have confirmed that they do not know this member; a missing store is then
+    /// created.
     ///
     /// # Errors
-    /// Those of [`Member::start`], and [`MemberError::Outdated`].
+    /// Returns the errors of [`Member::start`], or [`MemberError::Outdated`] if the cluster version is newer than the
+    /// member's.
     pub async fn start_as(
         (age, is_unknown): (Age, bool),
         mut config: Config,
@@ -186,7 +193,7 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<View>, 
     }))
 }
 
-/// The state that the store holds, with everything that is derived from it.
+/// Builds the in-memory state, including all derived data, from the stored image.
 fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
@@ -198,7 +205,7 @@ fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, 
         blocking(|| transaction.commit())?;
     }
     let mut state = State::restore(image);
-    // The image was larger than the state is.
+    // The image used more memory than the state does.
     release_memory();
     if planted(Bug::PermCacheEmptyAfterBoot) {
         state.forget_rights();
@@ -206,7 +213,8 @@ fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, 
     Ok(state)
 }
 
-/// Opens the store. For a new one others are asked first whose it is to be, if the member joins their cluster.
+/// Opens or creates the store and copies its ids into `config`. A joining member without a store first gets its ids
+/// from its peers.
 async fn claim(
     config: &mut Config,
     age: Age,
@@ -248,17 +256,17 @@ fn start_raft(
     let raft_config = raft::Config {
         id: config.member_id,
         heartbeat_tick: 1,
-        // raft wants an election to take longer than a heartbeat.
+        // Raft requires the election timeout to be longer than the heartbeat interval.
         election_tick: usize::try_from(ticks).unwrap_or(usize::MAX / 2).max(2),
         applied: loaded.image.meta.applied_index,
         max_size_per_msg: APPEND_BYTES_MAX as u64,
         max_inflight_msgs: INFLIGHT_APPENDS_MAX,
         max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
         max_committed_size_per_ready: COMMITTED_BYTES_MAX,
-        // A member that was cut off must neither depose a working leader when it comes back, nor go on leading alone.
+        // A partitioned member must not depose a working leader when it returns, or keep leading without a quorum.
         pre_vote: true,
         check_quorum: true,
-        // Leases would trust clocks.
+        // Lease-based reads would depend on clocks.
         read_only_option: raft::ReadOnlyOption::Safe,
         ..raft::Config::default()
     };

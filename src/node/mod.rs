@@ -1,8 +1,9 @@
-//! Drives raft: the event loop, the log store, peers, barriers, waiters and the published view.
+//! Drives raft: the event loop, the log store, peer connections, read barriers, pending proposals and the published
+//! view.
 //!
-//! A request enters through [`Node`], which hands it to the event loop ([`event_loop`]) and waits. The loop alone touches
-//! raft and the state; what it makes known goes through two watched values, the [`View`] and the [`NodeStatus`]. Nothing
-//! here decides what a caller may do.
+//! A request enters through [`Node`], which passes it to the event loop ([`event_loop`]) and waits for the result. Only
+//! the loop touches raft and the state. It publishes two watched values, the [`View`] and the [`NodeStatus`]. This
+//! module makes no authorisation decisions.
 
 mod apply;
 mod barriers;

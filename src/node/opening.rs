@@ -1,4 +1,4 @@
-//! Opening a member's store, which must be its own and have lost nothing.
+//! Opens a member's store and verifies that it belongs to this member and has lost no commits.
 
 use super::failure::MemberError;
 use crate::config::{Age, Config, Member as ConfigMember};
@@ -7,11 +7,11 @@ use crate::platform::{Disk, blocking};
 use crate::state::{Image, MemberRecord, State, Version};
 use crate::storage::{Commits, Identity, Loaded, Storage};
 
-/// redb's cache, bytes. A simulation runs many members in one process and has small stores.
+/// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
 const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
 
-/// Opens the store, and makes sure that it has not lost anything. `secured` says that members speak TLS with each other,
-/// `may_begin` that a new store may be created.
+/// Opens the store and verifies that it has lost no commits. `secured` is whether peer connections use TLS, and
+/// `may_begin` is whether a new store may be created.
 pub(super) async fn open(
     config: &Config,
     age: Age,
@@ -20,7 +20,7 @@ pub(super) async fn open(
     disk: &Disk,
 ) -> Result<(Storage, Loaded, Commits), MemberError> {
     let members = match config.joins {
-        // It gets them with the state.
+        // A joining member receives the membership with the replicated state.
         true => Vec::new(),
         false => first_members(&config.members, secured),
     };
@@ -29,7 +29,7 @@ pub(super) async fn open(
     open_as(ids, (&members, version), may_begin, disk).await
 }
 
-/// Likewise, for a member of a cluster that begins with `members` and `version`.
+/// Opens the store like `open`, with explicit ids and with the cluster's initial `members` and `version`.
 pub(super) async fn open_as(
     (cluster_id, member_id): (u64, u64),
     (members, version): (&[(u64, MemberRecord)], Version),
@@ -56,7 +56,7 @@ pub(super) async fn open_as(
     if planted(Bug::RevisionFromLiveVersions) {
         derive_revision(&mut loaded.image);
     }
-    // Opening may have written: a new store's mark, or a repair.
+    // Opening may have written to the disk, to initialise a new store or to repair an existing one.
     disk.barrier().await.map_err(MemberError::Disk)?;
     let counted = blocking(|| Commits::open(disk.register(), &loaded));
     let commits = counted.map_err(unusable)?;
@@ -64,7 +64,8 @@ pub(super) async fn open_as(
     Ok((storage, loaded, commits))
 }
 
-/// For a planted bug: resumes an incomplete compaction at the revision of the newest version that it keeps alive.
+/// Planted bug: after an incomplete compaction, sets the revision to that of the newest version that survives the
+/// compaction.
 fn derive_revision(image: &mut Image) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {
@@ -76,7 +77,8 @@ fn derive_revision(image: &mut Image) {
     }
 }
 
-/// Who the cluster is created with: the same at every member, since none of them can ask another yet.
+/// Returns the records of the initial members, sorted by id. Every member must compute the same records from its
+/// configuration alone, because it cannot ask its peers yet.
 pub(super) fn first_members(members: &[ConfigMember], secured: bool) -> Vec<(u64, MemberRecord)> {
     let scheme = if secured { "https" } else { "http" };
     let record = |member: &ConfigMember| MemberRecord {

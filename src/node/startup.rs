@@ -1,18 +1,19 @@
-//! Decides when a starting member may answer from its own state.
+//! Decides when a starting member may serve from its local state.
 //!
-//! A member must never answer from an older state than one that it has answered from before, and an empty state must not be
-//! mistaken for a cluster with authentication off. The store does not record how far the log had been applied before a crash,
+//! A member must never serve from an older state than it has served from before, and an empty state must not be
+//! mistaken for a cluster with auth disabled. The store does not record the exact applied index at the time of a crash,
 //! so the member waits until one of these holds:
 //!
-//! - It has applied the whole log that it started with. It cannot have applied more before, since only synced entries are applied.
-//! - It has completed a ReadIndex and applied up to it. A member that has never caught up has only this way.
+//! - It has applied the whole log that it started with. It cannot have applied more before, since only synced entries
+//!   are applied.
+//! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
 
 use super::View;
 use crate::config::Config;
 use crate::planted::{Bug, planted};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Progress of a member's start.
+/// Tracks whether a starting member has caught up enough to serve from its local state.
 pub(super) struct Startup {
     /// Last log index at start; 0 for a member without data.
     log_end: u64,
@@ -46,8 +47,8 @@ impl Startup {
     }
 }
 
-/// Whether the state holds the member's name and client URLs. A member publishes them after its first ReadIndex
-/// ([`Node::introduce`](super::Node::introduce)), so they prove that it has caught up once.
+/// Whether the state contains this member's name and client URLs. A member publishes them after its first ReadIndex
+/// ([`Node::introduce`](super::Node::introduce)), so they prove that it has caught up at least once.
 fn has_published(view: &View, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())

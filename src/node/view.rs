@@ -1,27 +1,28 @@
-//! What the event loop publishes: for readers, and for whoever asks how the member is.
+//! Values that the event loop publishes: the view for readers and the node's status.
 
 use crate::state::State;
 use crate::storage::Reader;
 
-/// Everything a reader sees, at one applied index: state and data never disagree.
+/// A consistent, read-only snapshot of the state and the stored values at one applied index.
 #[derive(Debug)]
 pub struct View {
-    /// Replicated state at that index.
+    /// Replicated state at the view's applied index.
     pub state: State,
-    /// Raft term when it was published, for response headers.
+    /// Raft term at the time the view was published, for response headers.
     pub term: u64,
-    /// Values at that index. While a view is held, the store cannot reuse the space of what has changed since.
+    /// Stored values at the view's applied index. While a view is held, the store cannot reuse the space of data that
+    /// has changed since.
     pub values: Reader,
 }
 
 impl View {
-    /// The log index that the view describes.
+    /// Returns the applied index of the view.
     pub fn applied_index(&self) -> u64 {
         self.state.meta().applied_index
     }
 }
 
-/// For Status.
+/// Raft and storage status of a member, as reported by the Status RPC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
     /// The leader's id, 0 if none is known.
@@ -32,8 +33,8 @@ pub struct NodeStatus {
     pub last_index: u64,
     /// Applied index.
     pub applied_index: u64,
-    /// Size of the store, bytes.
+    /// Size of the store, in bytes.
     pub db_size: u64,
-    /// Bytes of it that versions of keys take.
+    /// Bytes of the store that hold versions of keys.
     pub db_size_in_use: u64,
 }

@@ -1,5 +1,6 @@
-//! The wire contract. The files beside this one are generated from `proto/` and checked in: `cargo run -p
-//! gatehouse-proto-gen` writes them again, `cargo test -p gatehouse-proto-gen` fails if they are not what `proto/` says.
+//! Generated protobuf types and gRPC services. The other files in this folder are generated from `proto/` and checked
+//! in. `cargo run -p gatehouse-proto-gen` regenerates them, and `cargo test -p gatehouse-proto-gen` fails if they are
+//! out of date.
 
 #![allow(missing_docs, reason = "generated code; the meaning stands in proto/")]
 #![allow(clippy::pedantic, reason = "generated code")]
@@ -34,7 +35,7 @@ pub mod v3electionpb;
 #[rustfmt::skip]
 pub mod gatehousepb;
 
-// What the transport's own tests call.
+// A service for the transport tests.
 #[cfg(test)]
 #[rustfmt::skip]
 pub(crate) mod gatehousetest;

@@ -1,7 +1,7 @@
-//! Where a URL leads.
+//! Extracts the `host:port` address from a URL.
 
-/// `host:port` of a URL that holds nothing else but `http://` or `https://`; `None` for any other text. An IPv6 address
-/// stands in brackets.
+/// Returns the `host:port` of a URL of the exact form `http://host:port` or `https://host:port`, and `None` for any
+/// other text. An IPv6 address must be in brackets.
 pub fn address_in(url: &str) -> Option<&str> {
     let address = url
         .strip_prefix("http://")
@@ -16,7 +16,7 @@ pub fn address_in(url: &str) -> Option<&str> {
     (is_host && is_port).then_some(address)
 }
 
-/// The addresses in `urls`, without those that have none.
+/// Returns the `host:port` of each URL, skipping the URLs that [`address_in`] rejects.
 pub fn addresses_in(urls: &[String]) -> Vec<String> {
     let addresses = urls.iter().filter_map(|url| address_in(url));
     addresses.map(str::to_owned).collect()

@@ -1,9 +1,9 @@
-//! Work that holds its thread: disk commits, mostly. Password hashing has workers of its own.
+//! Runs blocking work, mostly disk commits. Password hashing has its own worker pool.
 
-/// Runs `work`, telling the runtime that this thread will be busy for a while.
+/// Runs `work` and tells the runtime that it blocks the current thread.
 ///
-/// In a real build the other tasks of this worker thread move elsewhere first. A simulation has one thread and no other
-/// place to move to; there the work runs inline and takes no virtual time.
+/// In the real build, the other tasks of this worker thread first move to another thread. A simulation has only one
+/// thread, so the work runs inline and takes no virtual time.
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     #[cfg(not(simulated))]
     {

@@ -1,6 +1,7 @@
-//! Memory that the process has freed.
+//! Returns freed memory to the operating system.
 
-/// Hands freed memory back to the operating system. By itself, glibc keeps all that lies below an allocation still in use.
+/// Returns freed memory to the operating system. By default, glibc keeps all free memory below the highest live
+/// allocation.
 pub(crate) fn release_memory() {
     #[cfg(all(not(simulated), target_os = "linux", target_env = "gnu"))]
     #[expect(unsafe_code, reason = "the standard library has no such call")]

@@ -1,9 +1,10 @@
-//! The only place where the real and the simulated world differ: byte streams, listener, executor, timer, clock, disk,
-//! blocking work and randomness.
+//! The only module that differs between the real build and the simulation build: byte streams, listener, executor,
+//! timer, clock, disk, blocking work and randomness.
 //!
-//! Everything else asks here, and nothing here knows keys, users, raft or etcd's messages. The same source serves both
-//! worlds: `tokio` is the simulated one under `cfg(simulated)`, and hyper and h2 are real in both. tonic's own `Channel` and
-//! `transport::Server` are absent on purpose: their timers need a real reactor.
+//! All other modules get these services from here, and this module knows nothing of keys, users, raft or etcd's
+//! messages. Both builds use the same source: `tokio` is the simulated runtime under `cfg(simulated)`, and hyper and h2
+//! are real in both. tonic's `Channel` and `transport::Server` are deliberately not used, because their timers need a
+//! real reactor.
 
 mod address;
 mod blocking;

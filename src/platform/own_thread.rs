@@ -1,9 +1,11 @@
-//! A task that often waits for the disk, and that everybody waits for.
+//! Spawns a latency-critical task that often blocks on the disk.
 
 use tokio::task::JoinHandle;
 
-/// Runs `task` where it may hold its thread for as long as it likes: in a real build on one of its own, which saves handing
-/// the other tasks of a shared one over at each sync. In a simulation there is one thread, and syncs take no time.
+/// Spawns `task` so that it may block its thread for any length of time.
+///
+/// In the real build it gets a dedicated thread, which avoids moving other tasks off a shared thread at every sync. A
+/// simulation has one thread, and its syncs do not block.
 pub fn spawn_on_own_thread<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {

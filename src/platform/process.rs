@@ -1,28 +1,28 @@
-//! What the system says of this process.
+//! Resource usage of this process, as reported by the operating system.
 
 use procfs::process::{LimitValue, Process};
 use procfs::{boot_time_secs, page_size, ticks_per_second};
 use std::time::Duration;
 
-/// What the process takes of the machine.
+/// CPU, memory and file descriptor usage of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessUse {
-    /// Time on processors.
+    /// CPU time used, user plus system.
     pub cpu: Duration,
-    /// Memory that it holds, bytes.
+    /// Resident memory in bytes.
     pub resident_bytes: u64,
-    /// Memory that it may touch, bytes.
+    /// Virtual memory in bytes.
     pub virtual_bytes: u64,
-    /// Open files, sockets included.
+    /// Number of open file descriptors, including sockets.
     pub open_files: u64,
-    /// How many of those it may have.
+    /// Soft limit on the number of open file descriptors.
     pub open_files_max: u64,
-    /// When it started, seconds since 1970.
+    /// Start time of the process in seconds since the Unix epoch.
     pub started: f64,
 }
 
 impl ProcessUse {
-    /// As of now; `None` where the system does not tell.
+    /// Returns the current usage, or `None` if the operating system does not report it.
     pub fn now() -> Option<ProcessUse> {
         let process = Process::myself().ok()?;
         let stat = process.stat().ok()?;

@@ -1,6 +1,6 @@
-//! Randomness from the operating system; in a simulation the runtime answers it from the seed.
+//! Randomness from the operating system. In a simulation, the runtime derives it from the seed.
 
-/// `N` unpredictable bytes, fit for secrets.
+/// Returns `N` random bytes that are suitable for secrets.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes)
@@ -8,7 +8,7 @@ pub fn random_bytes<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// An unpredictable number, for identifiers that must not repeat.
+/// Returns a random `u64`, for identifiers that must not repeat.
 pub fn random_u64() -> u64 {
     u64::from_le_bytes(random_bytes())
 }

@@ -1,14 +1,16 @@
-//! Work in two halves that need not wait for each other, such as reading a large file and writing another one.
+//! A two-stage producer-consumer pipeline, for example to read one large file while writing another.
 
-/// How much may be read before it is taken.
+/// Maximum number of items that the producer may queue for the consumer.
 #[cfg(not(simulated))]
 const AHEAD_MAX: usize = 4;
 
-/// Gives `take` everything that `read` comes up with, until one of them ends it. In a real build `read` works on a thread of its own, a
-/// little ahead; in a simulation, which has one thread, they take turns.
+/// Passes each item from `read` to `take`, until `read` returns `None` or `take` fails.
+///
+/// In the real build, `read` runs on its own thread and stays a few items ahead. A simulation has one thread, so the
+/// two alternate.
 ///
 /// # Errors
-/// Those of `take`.
+/// Returns the first error of `take`.
 pub fn read_ahead<T: Send, E>(
     mut read: impl FnMut() -> Option<T> + Send,
     mut take: impl FnMut(T) -> Result<(), E>,
@@ -20,7 +22,7 @@ pub fn read_ahead<T: Send, E>(
             threads.spawn(move || {
                 while let Some(read) = read() {
                     if ready.send(read).is_err() {
-                        break; // Nobody wants more.
+                        break; // The consumer has stopped.
                     }
                 }
             });

@@ -1,6 +1,6 @@
-//! A small generator for the simulated hardware, with a seed of its own: its draws shift nobody else's.
+//! A small RNG for the simulated hardware. It has its own seed, so using it does not affect any other random sequence.
 
-/// Splitmix64 (Steele, Lea, Flood 2014): one addition and three mixing steps a draw.
+/// SplitMix64 generator (Steele, Lea, Flood 2014). Each number costs one addition and three mixing steps.
 #[derive(Clone, Debug)]
 pub(super) struct Seeded(u64);
 
@@ -17,7 +17,8 @@ impl Seeded {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `limit`, which is not 0. The bias of the remainder is far below what a simulation could notice.
+    /// Returns a random number below `limit`, which must not be 0. The modulo bias is far too small to affect a
+    /// simulation.
     pub(super) fn below(&mut self, limit: u64) -> u64 {
         self.next() % limit
     }

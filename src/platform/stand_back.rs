@@ -1,4 +1,4 @@
-//! Threads that do long work and let all others of the server go first.
+//! Lowers the scheduling priority of threads that do long-running work, so that the server's other threads run first.
 #![cfg_attr(
     target_os = "linux",
     expect(
@@ -7,8 +7,9 @@
     )
 )]
 
-/// Lets all other threads go before this one, for good: without rights, a thread that has stood back may not step forward
-/// again. Only Linux knows a niceness for each thread; elsewhere this does nothing.
+/// Permanently lowers the priority of the calling thread. An unprivileged thread cannot raise it again.
+///
+/// Only Linux has a nice value per thread. On other systems this function does nothing.
 pub(super) fn stand_back() {
     #[cfg(target_os = "linux")]
     if let Err(error) = linux::stand_back() {
@@ -20,11 +21,11 @@ pub(super) fn stand_back() {
 mod linux {
     use std::io;
 
-    /// The thread gets a tenth of a processor that others want as well, and all that nobody wants.
+    /// Nice value of a worker thread. The thread gets about a tenth of a contended CPU, and all of an idle one.
     const NICENESS: i32 = 10;
 
-    /// For how long the thread asks to run at a time, nanoseconds; the most that Linux grants. Since Linux 6.12, whoever
-    /// wakes up and asks for less need not wait for the end of a slice. Older kernels do not read it.
+    /// Time slice to request, in nanoseconds, which is the maximum that Linux grants. Since Linux 6.12, a waking thread
+    /// with a shorter slice preempts this one instead of waiting for its slice to end. Older kernels ignore the value.
     const SLICE: u64 = 100_000_000;
 
     pub(super) fn stand_back() -> io::Result<()> {
@@ -39,8 +40,8 @@ mod linux {
             sched_deadline: 0,
             sched_period: 0,
         };
-        // SAFETY: the kernel reads `size` bytes of `wish`, which lives until the call is over, and writes nothing. 0 is the
-        // calling thread.
+        // SAFETY: the kernel reads `size` bytes of the `sched_attr`, which outlives the call, and writes nothing. Pid 0
+        // means the calling thread.
         let answer = unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const wish, 0) };
         if answer == 0 {
             Ok(())

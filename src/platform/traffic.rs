@@ -1,4 +1,4 @@
-//! How many bytes go over connections.
+//! Byte counters for network connections.
 
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The bytes of any number of connections, as the network has them.
+/// Counters of the bytes that a set of connections has sent and received on the wire.
 #[derive(Debug, Default)]
 pub struct Traffic {
     received: AtomicU64,
@@ -15,18 +15,18 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// From the other ends.
+    /// Returns the total number of bytes received.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// To the other ends.
+    /// Returns the total number of bytes sent.
     pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 }
 
-/// A stream whose bytes are counted.
+/// A stream that adds the bytes it reads and writes to a `Traffic` counter.
 pub(in crate::platform) struct Counted<S> {
     stream: S,
     traffic: Arc<Traffic>,

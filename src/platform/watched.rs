@@ -1,19 +1,19 @@
-//! A value that one side sets and many wait for.
+//! A value with one writer and any number of readers that can wait for it to change.
 //!
-//! Stands in for tokio's `watch`, which spreads its waiters over eight lists by a generator that is seeded from a counter of
-//! the whole process: with two waiters, the order in which they wake, and so a whole simulation, would depend on what
-//! other simulations the process has run. Here waiters wake in the order in which they began to wait.
+//! This replaces tokio's `watch`, which spreads its waiters over eight lists with an RNG seeded from a process-wide
+//! counter. With two or more waiters, the wake-up order, and thus the whole simulation, would depend on which other
+//! simulations the process has run. Here, waiters wake in the order in which they started to wait.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// The side that sets the value. When it is dropped, whoever waits is told that nothing will come.
+/// The writing half of a watched value. When it is dropped, pending [`Watched::wait_for`] calls return `None`.
 #[derive(Debug)]
 pub struct Setter<T>(Arc<Shared<T>>);
 
-/// The side that reads the value and waits for it; clones watch the same value.
+/// The reading half of a watched value, which can wait for changes. Clones observe the same value.
 #[derive(Debug)]
 pub struct Watched<T>(Arc<Shared<T>>);
 
@@ -24,7 +24,7 @@ struct Shared<T> {
     changed: Notify,
 }
 
-/// A value to watch, and the side that sets it.
+/// Creates a watched value and returns its writing and reading halves.
 pub fn watched<T: Clone>(value: T) -> (Setter<T>, Watched<T>) {
     let shared = Arc::new(Shared {
         value: Mutex::new(value),
@@ -35,9 +35,9 @@ pub fn watched<T: Clone>(value: T) -> (Setter<T>, Watched<T>) {
 }
 
 impl<T> Setter<T> {
-    /// Sets the value and wakes everyone who waits.
+    /// Sets the value and wakes all waiters.
     pub fn set(&self, value: T) {
-        // The old value is dropped after the lock is free: that may be a lot of work.
+        // Drop the old value after releasing the lock, because the drop may be expensive.
         let old = std::mem::replace(&mut *self.0.value(), value);
         self.0.changed.notify_waiters();
         drop(old);
@@ -45,7 +45,7 @@ impl<T> Setter<T> {
 }
 
 impl<T: Clone> Setter<T> {
-    /// Another reader of the value.
+    /// Returns a new reader of the value.
     pub fn watched(&self) -> Watched<T> {
         Watched(Arc::clone(&self.0))
     }
@@ -60,7 +60,7 @@ impl<T> Drop for Setter<T> {
 
 impl<T> Shared<T> {
     fn value(&self) -> MutexGuard<'_, T> {
-        // Nothing panics while it holds the lock but a caller's clone, which leaves the value whole.
+        // Only a caller's `clone` can panic while the lock is held, and that leaves the value intact.
         self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -72,18 +72,19 @@ impl<T> Clone for Watched<T> {
 }
 
 impl<T: Clone> Watched<T> {
-    /// The value now.
+    /// Returns a clone of the current value.
     pub fn get(&self) -> T {
         self.0.value().clone()
     }
 
-    /// The first value, from now on, of which `enough` says so; `None` if the setter is gone before.
+    /// Waits until the value satisfies `enough` and returns it. Returns `None` if the setter is dropped first.
     pub async fn wait_for(&self, mut enough: impl FnMut(&T) -> bool) -> Option<T> {
         loop {
             let mut changed = pin!(self.0.changed.notified());
-            // In line before looking, so that a change between the look and the wait is not missed.
+            // Register before checking the value, so that a change between the check and the wait is not missed.
             changed.as_mut().enable();
-            // Read before the value: a setter that set the last value and left must not seem to have left without it.
+            // Read `closed` before the value. Otherwise a final value that is set just before the setter is dropped
+            // could be missed.
             let closed = self.0.closed.load(Ordering::Acquire);
             {
                 let value = self.0.value();
@@ -127,7 +128,7 @@ mod tests {
         );
     }
 
-    /// The order in which ten waiters wake, in a simulation of its own.
+    /// Runs a new simulation and returns the order in which ten waiters wake.
     fn order() -> Vec<u64> {
         let simulate = || {
             let runtime =

@@ -1,40 +1,41 @@
-//! Workers for jobs that take a core for a while, such as hashing: only a few run at a time, and only so many callers may
-//! wait. A real server runs them on threads that stand back for all others. A simulation runs them inline, behind a virtual delay as long as
-//! the real job, so that races keep their true width.
+//! Worker pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
+//!
+//! The real build runs jobs on low-priority threads. A simulation runs them inline after a virtual delay as long as the
+//! real job, so that races last as long as they do in reality.
 
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-/// Callers that may wait for one worker. At a dozen jobs a second, whoever stands further back would not be served within
-/// the seven seconds of a request anyway.
+/// Maximum number of waiting callers per worker. At about a dozen jobs per second, any further caller would exceed the
+/// seven-second request timeout anyway.
 const WAITING_PER_WORKER_MAX: usize = 64;
 
-/// Why a job gave nothing.
+/// The reason why a job produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WorkError {
-    /// Too many callers wait already.
+    /// Too many callers are already waiting.
     #[error("too many requests")]
     TooMany,
-    /// No worker was done in time.
+    /// The job did not finish before its deadline.
     #[error("request timed out")]
     Timeout,
-    /// The worker died.
+    /// The job panicked or could not be started.
     #[error("a worker died: {0}")]
     Died(String),
 }
 
 /// A bounded pool of workers.
 pub struct Workers {
-    /// One permit for each worker.
+    /// One permit per worker.
     workers: Arc<Semaphore>,
-    /// One permit for each caller, working or waiting.
+    /// One permit per caller, whether its job is running or waiting.
     callers: Semaphore,
     threads: world::Threads,
 }
 
 impl Workers {
-    /// `workers` jobs at a time, at least one.
+    /// Creates a pool that runs up to `workers` jobs at a time, and at least one.
     pub fn new(workers: usize) -> Workers {
         let workers = workers.max(1);
         let callers = workers
@@ -50,7 +51,8 @@ impl Workers {
     /// Runs `job` on a worker.
     ///
     /// # Errors
-    /// [`WorkError::TooMany`] when too many callers wait, [`WorkError::Timeout`] when it is not done at `deadline`.
+    /// Returns [`WorkError::TooMany`] if too many callers are waiting, and [`WorkError::Timeout`] if the job has not
+    /// finished by `deadline`.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
@@ -62,7 +64,7 @@ impl Workers {
             let worker = workers.acquire_owned().await;
             let worker = worker.map_err(|error| WorkError::Died(error.to_string()))?;
             world::hold().await;
-            // The permit travels with the job: a caller that goes away cannot stop a running job, so its worker is not free.
+            // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
                 let done = job();
                 drop(worker);
@@ -75,7 +77,7 @@ impl Workers {
     }
 }
 
-/// A place for long work that lets everything else go first. A simulation gives it no time at all.
+/// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.
 pub struct Background(world::Threads);
 
 impl Default for Background {
@@ -85,10 +87,10 @@ impl Default for Background {
 }
 
 impl Background {
-    /// Does `work` there.
+    /// Runs `work` on a low-priority thread.
     ///
     /// # Errors
-    /// [`WorkError::Died`] if it panicked.
+    /// Returns [`WorkError::Died`] if `work` panics.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -105,11 +107,11 @@ mod world {
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
 
-    /// How long a thread waits for its next job. A new one makes others wait: it starts beside them and stands back only then,
-    /// and they had to wait for milliseconds when each job had a thread of its own.
+    /// Time for which an idle worker thread is kept. A new thread runs at normal priority until it lowers its own, so
+    /// starting one thread per job would delay other threads by milliseconds.
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
-    /// Threads that do nothing but jobs, since one that has stood back may not step forward again.
+    /// Threads reserved for jobs, because a thread cannot raise its priority again after lowering it.
     pub(super) struct Threads(io::Result<Runtime>);
 
     impl Threads {
@@ -130,11 +132,11 @@ mod world {
         }
     }
 
-    /// A real job takes the time that it takes.
+    /// Does nothing: in the real build the job itself takes the time.
     pub(super) async fn hold() {}
 
     impl Drop for Threads {
-        /// Waits for no job: a runtime may not wait inside of another.
+        /// Shuts down without waiting for running jobs, because a runtime must not block inside another runtime.
         fn drop(&mut self) {
             let gone = Err(io::ErrorKind::NotConnected.into());
             if let Ok(threads) = std::mem::replace(&mut self.0, gone) {
@@ -150,7 +152,7 @@ mod world {
     use crate::platform::random_bytes;
     use std::time::Duration;
 
-    /// A simulation has one thread.
+    /// Runs jobs inline, because a simulation has only one thread.
     pub(super) struct Threads;
 
     impl Threads {
@@ -163,7 +165,7 @@ mod world {
         }
     }
 
-    /// Holds a worker for 80 to 120 ms of virtual time, which is what bcrypt takes at its default cost.
+    /// Occupies a worker for 80 to 120 ms of virtual time, the time that bcrypt takes at its default cost.
     pub(super) async fn hold() {
         let drawn = u64::from(u16::from_le_bytes(random_bytes::<2>()));
         let more = Duration::from_micros(drawn * 40_000 / 65_536);
@@ -177,9 +179,9 @@ mod tests {
     use std::pin::Pin;
     use std::time::Duration;
 
-    /// Runs `story` in the world of this build.
+    /// Runs `story` on the runtime of this build, real or simulated.
     fn block_on(story: impl Future<Output = ()> + 'static) {
-        // Without its type, so that the runtime is compiled once.
+        // Erase the type, so that the runtime is compiled only once.
         let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
         #[cfg(simulated)]
         madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())

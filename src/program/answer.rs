@@ -1,9 +1,9 @@
-//! What a command prints when it has done what was asked.
+//! Output of subcommands.
 
 use super::error::ProgramError;
 use std::io::{self, Write as _};
 
-/// What has been done, for whoever waited for it.
+/// Prints the result of a subcommand as one line on standard output.
 pub(super) fn say(what: std::fmt::Arguments<'_>) -> Result<(), ProgramError> {
     writeln!(io::stdout(), "{what}").map_err(ProgramError::Output)
 }

@@ -1,4 +1,4 @@
-//! Backups on the command line: what one holds, and a member's data directory made from one.
+//! The `snapshot` and `restore` subcommands, which inspect a backup and create a data directory from one.
 
 use super::answer::say;
 use super::data_dir::{STORE_FILE, create_private, finish, refuse_taken, unfinished};
@@ -15,7 +15,7 @@ use gatehouse::storage::{BackupError, BackupFile};
 use std::fs::File;
 use std::path::Path;
 
-/// Does what was asked with a backup.
+/// Runs a `snapshot` subcommand.
 pub(super) fn run(command: SnapshotCommand) -> Result<(), ProgramError> {
     match command {
         SnapshotCommand::Status { file, write_out } => {
@@ -27,7 +27,7 @@ pub(super) fn run(command: SnapshotCommand) -> Result<(), ProgramError> {
     }
 }
 
-/// Makes a member's data directory.
+/// Runs `gatehouse restore`, which creates a member's data directory from a backup.
 pub(super) fn restore(args: RestoreArgs) -> Result<(), ProgramError> {
     match args.settings() {
         Ok(restore) => make(&restore),
@@ -41,7 +41,8 @@ fn open(file: &Path) -> Result<BackupFile<File>, ProgramError> {
     backup.map_err(|error| ProgramError::backup(file, error))
 }
 
-/// Makes the data directory. It gets its name only when it is complete, so that no member starts with half of it.
+/// Creates the data directory under a temporary name and renames it when it is complete, so that no member can start
+/// from a partial restore.
 fn make(restore: &Restore) -> Result<(), ProgramError> {
     let data_dir = &restore.data_dir;
     refuse_taken(data_dir)?;
@@ -58,7 +59,7 @@ fn make(restore: &Restore) -> Result<(), ProgramError> {
         run_to_end(async { Ok(node::restore(&restore.member, &disk, backup).await?) })
     });
     if let Err(error) = restored {
-        // Of no use to anybody; what cannot be removed is named at the next attempt.
+        // The partial directory is useless. If it cannot be removed, the next attempt reports it.
         let _ = std::fs::remove_dir_all(&unfinished);
         return Err(error);
     }

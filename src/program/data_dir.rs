@@ -1,4 +1,4 @@
-//! The data directory.
+//! Helpers that create and check a member's data directory.
 
 use super::error::ProgramError;
 use std::fs::File;
@@ -6,19 +6,20 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// The member's store, inside the data directory.
+/// File name of the member's store inside the data directory.
 pub(super) const STORE_FILE: &str = "member.redb";
 
-/// Only the server's own account may look into the data directory: it holds password hashes.
+/// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// etcd's part of a data directory. Both servers call theirs `default.etcd` if nothing is said.
+/// Subdirectory in which etcd keeps its data. Both servers use `default.etcd` as the default data directory.
 const ETCD_DATA: &str = "member";
 
-/// Makes sure that nobody who comes from etcd is served an empty store in place of their data.
+/// Rejects a data directory that holds etcd's data, so that a user who migrates from etcd does not silently get an
+/// empty store.
 ///
 /// # Errors
-/// Of kind `InvalidData` for a directory of etcd's.
+/// Returns an error of kind `InvalidData` if the directory holds etcd's data and no Gatehouse store.
 pub(super) fn refuse_foreign(data_dir: &Path) -> io::Result<()> {
     if !data_dir.join(ETCD_DATA).is_dir() || data_dir.join(STORE_FILE).exists() {
         return Ok(());
@@ -31,10 +32,11 @@ pub(super) fn refuse_foreign(data_dir: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-/// Where something is made that is to be called `path`. Nobody's files are there yet, so that it may be removed if that fails.
+/// Returns a temporary path for building `path`, formed by appending `ending`. The path is checked to be unused, so the
+/// caller may delete it after a failure.
 ///
 /// # Errors
-/// The place that is taken.
+/// Returns an error if the temporary path already exists.
 pub(super) fn unfinished(path: &Path, ending: &str) -> Result<PathBuf, ProgramError> {
     let mut name = path.as_os_str().to_owned();
     name.push(ending);
@@ -43,10 +45,10 @@ pub(super) fn unfinished(path: &Path, ending: &str) -> Result<PathBuf, ProgramEr
     Ok(place)
 }
 
-/// Makes sure that there is nothing at `path`.
+/// Checks that nothing exists at `path`.
 ///
 /// # Errors
-/// That there is.
+/// Returns an error of kind `AlreadyExists` if `path` exists.
 pub(super) fn refuse_taken(path: &Path) -> Result<(), ProgramError> {
     if path.exists() {
         let error = io::Error::new(io::ErrorKind::AlreadyExists, "it exists already");
@@ -55,7 +57,8 @@ pub(super) fn refuse_taken(path: &Path) -> Result<(), ProgramError> {
     Ok(())
 }
 
-/// Gives what is complete its name, which a power cut does not take away again.
+/// Renames a completed file or directory to `path` and syncs the parent directory, so that the rename survives a power
+/// loss.
 pub(super) fn finish(unfinished: &Path, path: &Path) -> io::Result<()> {
     std::fs::rename(unfinished, path)?;
     let parent = path.parent().filter(|parent| *parent != Path::new(""));

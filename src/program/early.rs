@@ -1,5 +1,5 @@
-//! Large files written to the disk while they still grow. The kernel would leave most of it for the last sync, and the disk would rest
-//! until then.
+//! Syncs large files in the background while they are being written. Otherwise the kernel would leave most of the data
+//! for the final sync, and the disk would be idle until then.
 
 use std::fs::File;
 use std::io;
@@ -8,11 +8,11 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-/// How long the disk rests between two syncs.
+/// Interval between two background syncs.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Does `work`, which writes files into `directory`, and has the disk take them meanwhile. What fails here fails again where the files
-/// are synced for good.
+/// Runs `work`, which writes files into `directory`, while a background thread periodically syncs those files. Errors
+/// of the background syncs are ignored, because the caller's final sync fails in the same way.
 pub(super) fn written_early<T>(directory: &Path, work: impl FnOnce() -> T) -> T {
     thread::scope(|threads| {
         let (working, over) = channel::<()>();

@@ -1,11 +1,11 @@
-//! Why the program failed.
+//! The program's top-level error type.
 
 use gatehouse::server;
 use gatehouse::storage::BackupError;
 use std::io;
 use std::path::Path;
 
-/// Why the program failed.
+/// A fatal error of the server or of a subcommand.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProgramError {
     #[error("cannot use the data directory {path}: {error}")]
@@ -23,7 +23,7 @@ pub(super) enum ProgramError {
 }
 
 impl ProgramError {
-    /// A data directory that cannot be used.
+    /// Builds the error for a data directory that cannot be used.
     pub(super) fn data_dir(path: &Path, error: io::Error) -> ProgramError {
         ProgramError::DataDir {
             path: path.display().to_string(),
@@ -31,7 +31,7 @@ impl ProgramError {
         }
     }
 
-    /// A backup that cannot be used.
+    /// Builds the error for a backup file that cannot be read or written.
     pub(super) fn backup(path: &Path, error: BackupError) -> ProgramError {
         ProgramError::Backup {
             path: path.display().to_string(),

@@ -1,4 +1,5 @@
-//! From arguments to a running member: logging, the data directory, the runtime and the signals that end it.
+//! The program's entry point. It parses the arguments, sets up logging, the data directory, the runtime and signal
+//! handling, and then runs a member or a subcommand.
 
 mod answer;
 mod backup;
@@ -34,7 +35,7 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use tokio::sync::{oneshot, watch};
 
-/// Runs the server until it fails or is told to stop.
+/// Runs a subcommand, or runs the server until it fails or receives a stop signal.
 pub(crate) fn run() -> ExitCode {
     #[cfg(feature = "manual")]
     if let Some(written) = gatehouse::manual::asked_for(Args::command()) {
@@ -70,7 +71,7 @@ pub(crate) fn run() -> ExitCode {
     }
     match serve(settings, jwt, tls) {
         Ok(()) => ExitCode::SUCCESS,
-        // Nothing has failed, and starting it again would not help.
+        // Removal from the cluster is not a failure, and a restart would not help.
         Err(ProgramError::Server(ServerError::Member(removed @ MemberError::Removed))) => {
             tracing::warn!("{removed}");
             ExitCode::SUCCESS
@@ -82,7 +83,7 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
-/// What to do instead of serving, if the first word says so. Its flags are read as `etcdctl` reads its own: with two dashes.
+/// Parses the subcommand, if the first argument names one. As in `etcdctl`, its flags need two dashes.
 fn command(words: &[OsString]) -> Option<Command> {
     let command = Args::command();
     let names = command.get_subcommands().map(clap::Command::get_name);
@@ -91,7 +92,7 @@ fn command(words: &[OsString]) -> Option<Command> {
         return None;
     }
     let command = command.mut_args(|arg| {
-        // An empty variable says nothing, as in etcd.
+        // As in etcd, an empty variable counts as unset.
         let value = arg.get_env().and_then(std::env::var_os);
         match value {
             Some(value) if value.is_empty() => arg.env(Resettable::Reset),
@@ -102,7 +103,7 @@ fn command(words: &[OsString]) -> Option<Command> {
     args.unwrap_or_else(|error| error.exit()).command
 }
 
-/// Reads the keys and certificates that flags name.
+/// Loads the JWT keys and TLS certificates that the flags name.
 fn keys(settings: &Settings) -> Result<(Option<Jwt>, Tls), String> {
     let jwt = match &settings.auth_token {
         AuthToken::Simple => None,
@@ -146,7 +147,7 @@ fn certificates(settings: &Settings) -> Result<Tls, Box<dyn std::error::Error>> 
             let from_peers = ServerTls::load_checked(files, revoked_peers)?;
             (Some(from_peers), Some(to_peers))
         }
-        // Made by each for itself, they have no authority.
+        // Each member signs its own certificate, so there is no CA to verify peers against.
         Some(Certificates::SelfMade { hosts, years, .. }) => {
             let files = ruled(self_made::files(data_dir, "peer", hosts, *years)?);
             let to_peers = ClientTls::believing_anybody(files.clone())?;
@@ -160,7 +161,8 @@ fn certificates(settings: &Settings) -> Result<Tls, Box<dyn std::error::Error>> 
     })
 }
 
-/// Each connection is an open file, and a shell or a service allows 1024 of them where nobody has asked for more.
+/// Raises the limit on open files to the maximum. Each connection needs a file descriptor, and shells and services
+/// default to 1024.
 fn allow_connections() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         tracing::warn!("the limit on open files stays as it is: {error}");

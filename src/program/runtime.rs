@@ -1,10 +1,11 @@
-//! For work that ends by itself.
+//! A single-threaded tokio runtime for subcommands that run to completion.
 
 use super::error::ProgramError;
 use super::signals;
 use gatehouse::server::ServerError;
 
-/// Runs what needs a runtime. What that still does for a store is over afterwards.
+/// Runs `work` on a new runtime and then shuts the runtime down, so that no background task still uses the store
+/// afterwards.
 pub(super) fn run_to_end<T>(
     work: impl Future<Output = Result<T, ServerError>>,
 ) -> Result<T, ProgramError> {

@@ -1,4 +1,4 @@
-//! A backup made from the data directory of a member that does not run.
+//! `gatehouse snapshot save`: creates a backup from the data directory of a stopped member.
 
 use super::answer::say;
 use super::data_dir::{STORE_FILE, create_private, finish, unfinished};
@@ -13,7 +13,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-/// Makes the backup. It gets its name only when it is complete, and the member's data stays as it is: a copy is worked on.
+/// Creates the backup from a copy of the member's files, which leaves the originals untouched. The backup gets its
+/// final name only when it is complete.
 pub(super) fn save(SaveArgs { file, data_dir }: &SaveArgs) -> Result<(), ProgramError> {
     let unfinished = unfinished(file, ".part")?;
     let copied = create_private(&unfinished).and_then(|()| copy(data_dir, &unfinished));
@@ -21,13 +22,13 @@ pub(super) fn save(SaveArgs { file, data_dir }: &SaveArgs) -> Result<(), Program
         Ok(()) => make(&unfinished, file),
         Err(error) => Err(ProgramError::data_dir(data_dir, error)),
     };
-    // Of no use to anybody; what cannot be removed is named at the next attempt.
+    // The working copy is no longer needed. If it cannot be removed, the next attempt reports it.
     let _ = fs::remove_dir_all(&unfinished);
     saved?;
     say(format_args!("snapshot saved at {}", file.display()))
 }
 
-/// Copies a member's files, if no process has them.
+/// Copies a member's store files to the directory `to`. Fails if another process has the store open.
 fn copy(data_dir: &Path, to: &Path) -> io::Result<()> {
     let store = data_dir.join(STORE_FILE);
     if !store.exists() {
@@ -57,7 +58,7 @@ fn make(unfinished: &Path, file: &Path) -> Result<(), ProgramError> {
     written.map_err(|error| ProgramError::backup(file, BackupError::Failed(error)))
 }
 
-/// None but the owner may read it: it holds password hashes.
+/// Writes the backup to `path` and syncs it. Only the owner may read the file, because it holds password hashes.
 fn write(backup: &mut Backup, path: &Path) -> io::Result<()> {
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);

@@ -1,5 +1,5 @@
-//! Certificates that a member makes for itself (`--auto-tls`, `--peer-auto-tls`), where etcd has its own: under `fixtures` in the
-//! data directory, kept from start to start.
+//! Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. As in etcd, they are stored under `fixtures` in the
+//! data directory and reused across restarts.
 
 use super::data_dir::create_private;
 use gatehouse::platform::{Clock, TlsFiles, TlsRules};
@@ -13,10 +13,11 @@ use x509_cert::der::Decode as _;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The certificate and key of one side, `client` or `peer`, made now unless there are some that are still good.
+/// Returns the self-signed certificate and key for `side`, which is `client` or `peer`. They are generated if they are
+/// missing or expired.
 ///
 /// # Errors
-/// Name the file.
+/// Returns an error if generating or writing them fails. A write error names the file.
 pub(super) fn files(
     data_dir: &Path,
     side: &str,
@@ -45,7 +46,7 @@ pub(super) fn files(
     Ok(files)
 }
 
-/// When a certificate's time is over, since 1970. `None` if there is none that can be read.
+/// Returns a certificate's expiry time as a duration since the Unix epoch, or `None` if the certificate cannot be read.
 fn end(path: &Path) -> Option<Duration> {
     let pem = pem::parse(std::fs::read(path).ok()?).ok()?;
     let certificate = x509_cert::Certificate::from_der(pem.contents()).ok()?;
@@ -53,7 +54,7 @@ fn end(path: &Path) -> Option<Duration> {
     Some(validity.not_after.to_unix_duration())
 }
 
-/// A certificate that signs itself, and its key, in PEM.
+/// Generates a self-signed certificate and its key, both in PEM format.
 fn make(hosts: &[String], from: Duration, to: Duration) -> Result<(String, String), rcgen::Error> {
     let mut params = CertificateParams::new(hosts)?;
     let epoch = rcgen::date_time_ymd(1970, 1, 1);

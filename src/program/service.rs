@@ -1,9 +1,9 @@
-//! Tells systemd how the member is, where that runs it (`Type=notify`).
+//! Reports the member's state to systemd, if it runs as a service with `Type=notify`.
 
 use sd_notify::NotifyState;
 use tokio::sync::{oneshot, watch};
 
-/// Says that the member is `ready`, and then that it has been told to stop.
+/// Notifies systemd when the member is ready, and again when it begins to shut down.
 pub(super) async fn announce(ready: oneshot::Receiver<()>, mut stopped: watch::Receiver<bool>) {
     if ready.await.is_err() {
         return;
@@ -14,7 +14,7 @@ pub(super) async fn announce(ready: oneshot::Receiver<()>, mut stopped: watch::R
     }
 }
 
-/// Says for whom the member waits.
+/// Sets the service's status text, which says which peers the member is waiting for.
 pub(super) fn waits(text: &str) {
     tell(&[NotifyState::Status(text)]);
 }

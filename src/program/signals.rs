@@ -1,22 +1,23 @@
-//! Signals: those that end the server, and the one that must not.
+//! Signal handling: SIGINT and SIGTERM stop the server, and SIGXFSZ is ignored.
 
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-/// Has a write beyond the limit for files (`ulimit -f`) fail, so that the member can say why it stops; the signal that comes with
-/// it would end the program at once. Has to be called inside a runtime, and counts for the whole program.
+/// Installs a handler for SIGXFSZ, so that a write beyond the file size limit (`ulimit -f`) returns an error instead of
+/// killing the process. The member can then log why it stops. Must be called inside a runtime, and affects the whole
+/// process.
 ///
 /// # Errors
-/// The system's.
+/// Returns an error if the signal handler cannot be installed.
 pub(super) fn survive_full_files() -> io::Result<()> {
     signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
 }
 
-/// Lets `stop` know of the first signal to end.
+/// Spawns a task that sets `stop` to true on the first SIGINT or SIGTERM.
 ///
 /// # Errors
-/// The system's.
+/// Returns an error if a signal handler cannot be installed.
 pub(super) fn listen(stop: watch::Sender<bool>) -> io::Result<()> {
     let interrupt = signal(SignalKind::interrupt())?;
     let terminate = signal(SignalKind::terminate())?;
@@ -24,7 +25,7 @@ pub(super) fn listen(stop: watch::Sender<bool>) -> io::Result<()> {
     Ok(())
 }
 
-/// The first signal stops the server in good order, a second one at once.
+/// Starts a graceful shutdown on the first signal, and exits immediately on the second.
 async fn stop_on_signal(mut interrupt: Signal, mut terminate: Signal, stop: watch::Sender<bool>) {
     any(&mut interrupt, &mut terminate).await;
     tracing::info!("stopping");

@@ -1,12 +1,12 @@
-//! What a backup holds, for people and for programs.
+//! Formats the output of `gatehouse snapshot status`.
 
 use crate::args::commands::backup::StatusFormat;
 use gatehouse::storage::BackupStatus;
 
-/// What stands above the columns of etcd's table.
+/// Column headings of etcd's status table.
 const TITLES: [&str; 4] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"];
 
-/// The status in one of its forms, without a line's end behind it.
+/// Formats a backup's status, without a trailing newline.
 pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
     let BackupStatus {
         hash,
@@ -30,7 +30,7 @@ pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
     }
 }
 
-/// One row under its titles, each column as wide as the wider of the two.
+/// Renders a table with one data row. Each column is as wide as the wider of its heading and its value.
 fn table(row: [String; 4]) -> String {
     let columns = || TITLES.into_iter().zip(&row);
     let width = |title: &str, cell: &str| title.len().max(cell.len());
@@ -48,7 +48,7 @@ fn table(row: [String; 4]) -> String {
     format!("{rule}\n| {titles} |\n{rule}\n| {cells} |\n{rule}")
 }
 
-/// Bytes as etcd writes them: `25 kB`, `2.1 MB`.
+/// Formats a size in bytes the way etcd does, such as `25 kB` or `2.1 MB`.
 fn rounded(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {
@@ -62,7 +62,7 @@ fn rounded(bytes: u64) -> String {
         return format!("{}.{} {unit}", tenths / 10, tenths % 10);
     }
     let (whole, rest) = (tenths / 10, tenths % 10);
-    // Half of one goes to the even neighbour.
+    // Round half to even.
     let up = rest > 5 || (rest == 5 && whole % 2 == 1);
     format!("{} {unit}", whole + u128::from(up))
 }

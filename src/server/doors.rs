@@ -1,4 +1,4 @@
-//! The ports of a member: for other members, for clients, and for whoever watches over it.
+//! Binds and serves a member's listeners for peers, clients and monitoring.
 
 use super::parts::ServerError;
 use crate::api::Answers;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Listeners, each with whether it is secured, if there are certificates.
+/// Bound listeners, each with a flag for whether it uses TLS if certificates are configured.
 pub(super) type Ports = Vec<(Listener, bool)>;
 
-/// Where clients come in, and whoever watches over the member.
+/// The listeners for gRPC clients, HTTP clients and monitoring.
 pub(super) struct Doors {
     pub(super) clients: Ports,
     pub(super) http: Ports,
@@ -32,7 +32,8 @@ impl Doors {
         })
     }
 
-    /// Serves until `stop`; clients only once the member is `sound`.
+    /// Spawns a task per listener that serves until `stop`. Client listeners start serving only once `sound` is true,
+    /// after the startup corruption check.
     pub(super) fn serve(
         self,
         answers: &Answers,
@@ -66,7 +67,7 @@ impl Doors {
             let options = options(secure, Some(&router));
             serve_clients(listener, router, options, sound.clone(), stop.clone())
         }));
-        // Whoever watches over the member is answered from the beginning.
+        // Metrics and health checks are served without waiting for the corruption check.
         tasks.extend(spawn_all(self.metrics, |(listener, secure)| {
             let router = answers.observation.clone();
             let options = options(secure, Some(&router));
@@ -86,7 +87,7 @@ pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
         .collect()
 }
 
-/// Each comes with whether it is secured, if there are certificates.
+/// Binds the `secure` and `plain` addresses, marking each listener with whether it should use TLS.
 pub(super) async fn listen_mixed(
     secure: &[SocketAddr],
     plain: &[SocketAddr],
@@ -106,7 +107,7 @@ pub(super) async fn listen(places: &[HttpAddress]) -> Result<Ports, ServerError>
     Ok(listeners)
 }
 
-/// Serves until it is aborted.
+/// Serves the peer protocol on `listener` until the task is aborted.
 pub(super) async fn serve_peers(listener: Listener, peers: PeerService, options: ServeOptions) {
     let router = tonic::service::Routes::new(peers.into_server())
         .into_axum_router()
@@ -122,7 +123,7 @@ pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOpti
     }
 }
 
-/// Serves once the member is known to be `sound`.
+/// Serves clients until `stop`, starting once `sound` shows that the startup corruption check has passed.
 pub(super) async fn serve_clients(
     listener: Listener,
     router: axum::Router,

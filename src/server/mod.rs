@@ -1,4 +1,4 @@
-//! A whole member: the node, the listener for its peers and the one for its clients.
+//! Assembles and runs a complete member: the node, its peer listeners and its client listeners.
 
 mod doors;
 mod parts;
@@ -16,10 +16,11 @@ use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-/// Runs one member until `stop` holds `true`, or its sender is gone; calls that are open then have a few seconds to end.
+/// Runs one member until `stop` is `true` or its sender is dropped. Calls in progress then get a few seconds to finish.
 ///
 /// # Errors
-/// [`ServerError::Listen`] before anything has been touched, else whatever the member failed with.
+/// Returns [`ServerError::Listen`] if a port cannot be bound, before the disk is touched. Otherwise returns the error
+/// that stopped the member.
 pub async fn run(
     config: Config,
     parts: Parts,
@@ -28,10 +29,10 @@ pub async fn run(
     run_with(config, Extras::default(), parts, stop, None).await
 }
 
-/// As [`run`], with `extras`; tells `ready` once clients can be served.
+/// Runs one member like [`run`], with additional configuration. Signals `ready` once clients can be served.
 ///
 /// # Errors
-/// Those of [`run`].
+/// Returns the errors of [`run`].
 pub async fn run_with(
     config: Config,
     extras: Extras,
@@ -42,10 +43,11 @@ pub async fn run_with(
     run_telling(config, extras, parts, stop, ready, &|_| ()).await
 }
 
-/// As [`run_with`]; tells `waits` for whom the member waits before its first start, and an empty text when it waits no more.
+/// Runs one member like [`run_with`] and reports the wait before its first start. `waits` is called with a message that
+/// names the awaited peers, and with an empty string when the wait is over.
 ///
 /// # Errors
-/// Those of [`run`].
+/// Returns the errors of [`run`].
 pub async fn run_telling(
     config: Config,
     extras: Extras,
@@ -54,7 +56,7 @@ pub async fn run_telling(
     ready: Option<oneshot::Sender<()>>,
     waits: Told<'_>,
 ) -> Result<(), ServerError> {
-    // Ports first: a second server with the same flags must fail before it touches the disk.
+    // Bind the ports first: a second server with the same flags must fail before it touches the disk.
     let peer_listeners = listen_mixed(&config.listen_peer, &extras.listen_peer_plain).await?;
     let ports = (peer_listeners, Doors::open(&config, &extras).await?);
     let credentials = Credentials {
@@ -105,10 +107,11 @@ pub async fn run_telling(
         tracing::warn!(%reason, "stopping as the leader: the others have to elect one");
     }
     close.set(true);
-    // Open calls may still need the member, so it stops after them; the streams of peers have no end of their own.
+    // Calls in progress may still need the member, so it stops after them. Peer streams never end on their own and are
+    // aborted.
     stop_clients.send_replace(true);
     for client in clients {
-        // A panic in there has been reported where it happened, and closes one listener at most.
+        // A panic in a listener task has already been reported, and affects only that listener.
         let _ = client.await;
     }
     stop_member.send_replace(true);
@@ -125,8 +128,8 @@ pub async fn run_telling(
         .map_err(ServerError::from)
 }
 
-/// Starts the member, if need be when others have said that they do not know it. Gives the ports back; `None` when it was told to stop
-/// before.
+/// Starts the member. A member without data first waits until its peers confirm that it has not run before. Returns the
+/// member and the listeners, or `None` if `stop` was signalled during that wait.
 async fn start(
     (age, waits): (Age, Told<'_>),
     config: Config,
@@ -176,7 +179,8 @@ fn rules(extras: &Extras, closing: Watched<bool>) -> Rules {
     }
 }
 
-/// Says so once clients can be served: a quorum exists and this member has caught up with it.
+/// Logs readiness and signals `ready` once clients can be served: a quorum exists and this member has caught up with
+/// it.
 async fn announce(node: Node, sound: Watched<bool>, ready: Option<oneshot::Sender<()>>) {
     if sound.wait_for(|sound| *sound).await.is_none() {
         return;
@@ -188,13 +192,13 @@ async fn announce(node: Node, sound: Watched<bool>, ready: Option<oneshot::Sende
             Ok(()) => {
                 tracing::info!("ready to serve client requests");
                 if let Some(ready) = ready {
-                    // Whoever asked may have gone.
+                    // The receiver may have been dropped.
                     let _ = ready.send(());
                 }
                 return;
             }
             Err(NodeError::Stopped) => return,
-            // No quorum yet, or more callers than the member takes.
+            // There is no quorum yet, or the member is overloaded.
             Err(reason) => {
                 tracing::warn!(%reason, members, "not ready: waiting for a majority of the members");
                 tokio::time::sleep(node.config().heartbeat).await;

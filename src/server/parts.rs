@@ -1,4 +1,4 @@
-//! What a member is started with, and how it may end.
+//! The dependencies that a server is started with, and the errors that end it.
 
 use crate::credential::jwt::Jwt;
 use crate::node::MemberError;
@@ -7,44 +7,45 @@ use crate::platform::{ClientTls, Clock, Disk, ServerTls};
 use std::io;
 use std::sync::Arc;
 
-/// What a member gets from the world.
+/// External dependencies of a member: its disk, clock, observer, JWT keys and TLS certificates.
 pub struct Parts {
-    /// Where it keeps everything.
+    /// Disk that holds all of the member's data.
     pub disk: Disk,
-    /// What time it is.
+    /// Source of wall-clock and monotonic time.
     pub clock: Clock,
-    /// Who watches it.
+    /// Observer that receives the member's events.
     pub observer: Arc<dyn Observer>,
-    /// Signed tokens, if logins get those instead of simple ones.
+    /// JWT signer and verifier. If set, logins return JWTs instead of simple tokens.
     pub jwt: Option<Jwt>,
-    /// Certificates, where connections are secured.
+    /// TLS configuration for client and peer connections.
     pub tls: Tls,
 }
 
-/// Certificates of a member; `None` where it speaks without TLS.
+/// TLS configuration of a member. A field is `None` if those connections do not use TLS.
 #[derive(Clone, Default)]
 pub struct Tls {
-    /// For clients.
+    /// TLS configuration of the client listeners.
     pub clients: Option<ServerTls>,
-    /// For other members that connect.
+    /// TLS configuration of the peer listeners.
     pub peers: Option<ServerTls>,
-    /// For connecting to other members.
+    /// TLS configuration for outgoing connections to peers.
     pub to_peers: Option<ClientTls>,
 }
 
-/// Why a member could not start, or stopped on its own.
+/// An error that prevents a server from starting or makes it stop.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
     /// A listener could not be opened.
     #[error("cannot listen: {0}")]
     Listen(#[source] io::Error),
-    /// The member failed.
+    /// The member stopped with a fatal error.
     #[error(transparent)]
     Member(#[from] MemberError),
-    /// The event loop panicked, which is a defect.
+    /// The event loop panicked, which is a bug.
     #[error("the event loop panicked: {0}")]
     Panicked(String),
 }
 
-/// Hears for whom a member waits.
+/// Callback that receives a message naming the peers that a member waits for before its first start. An empty string
+/// means that the wait is over.
 pub type Told<'a> = &'a (dyn Fn(&str) + Send + Sync);

@@ -1,4 +1,4 @@
-//! A member from its start to its end.
+//! Tests of a complete member, from startup to shutdown.
 
 use super::*;
 use crate::config::Member as ConfigMember;
@@ -97,7 +97,8 @@ fn another_members_disk_is_refused() {
         stop.send_replace(true);
         server.await.unwrap().unwrap();
         stop.send_replace(false);
-        // Whoever has its name, or its peer URL, may have a longer list of members by now.
+        // A member with the same name or peer URL is accepted under a different cluster id, because its member list may
+        // have grown.
         let mut grown = Config {
             cluster_id: 6,
             ..config()
@@ -148,7 +149,7 @@ fn a_read_that_the_disk_does_not_answer_ends_the_member() {
         let server = start(config(), &disk, stopped);
         tokio::time::sleep(Duration::from_millis(100)).await;
         let mut client = KvClient::new(Channel::new(CLIENTS, ChannelOptions::default()));
-        // More than the database keeps in memory.
+        // Write more than the database caches, so that the read must go to the disk.
         for key in 0..30 {
             let put = PutRequest {
                 key: vec![key].into(),
@@ -178,7 +179,7 @@ fn a_read_that_the_disk_does_not_answer_ends_the_member() {
     });
 }
 
-/// Three members on one machine.
+/// Returns the configuration of member `id` in a three-member cluster on one machine.
 fn trio(id: u64) -> Config {
     let members = (1..=3).map(|id| ConfigMember {
         id,
@@ -221,7 +222,7 @@ fn a_leader_that_is_told_to_stop_hands_over_first() {
             }
         };
         let other = client_address(old % 3 + 1);
-        // Behind an election's time, without which nobody else could lead.
+        // Let the cluster settle. Without a transfer, a new leader would need a full election timeout.
         tokio::time::sleep(trio(1).election * 3).await;
         let begun = Instant::now();
         let place = usize::try_from(old).unwrap() - 1;

@@ -1,5 +1,5 @@
-//! The first start of a member that founds a cluster with others. While it waits for their word its ports are served already: members
-//! that wait for each other answer each other, and whoever watches over this one hears why it does not serve.
+//! First start of a member that bootstraps a cluster with other members. Its ports are already served while it waits
+//! for its peers, so that waiting members can answer each other and monitoring can see why the member is not ready.
 
 use super::doors::{Doors, Ports, peer_options};
 use super::parts::{ServerError, Tls, Told};
@@ -11,10 +11,12 @@ use axum::Router;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Waits until the others have said that they do not know this member. Gives the ports back; `None` when it was told to stop.
+/// Waits until the peers confirm that this member has not run before, serving its listeners meanwhile. Returns the
+/// listeners, or `None` if `stop` was signalled.
 ///
 /// # Errors
-/// [`MemberError::CannotJoin`](crate::node::MemberError::CannotJoin) if they know it.
+/// Returns [`MemberError::CannotJoin`](crate::node::MemberError::CannotJoin) if a peer reports that the member has run
+/// before.
 pub(super) async fn for_others(
     config: &Config,
     age: Age,
@@ -58,8 +60,8 @@ pub(super) async fn for_others(
     }
 }
 
-/// Ports that somebody serves until told to stop. Each has a signal of its own: those who wait for the same one wake in any order, and a
-/// simulation would not repeat itself.
+/// Tasks that serve listeners temporarily, each with its own stop signal. Tasks that wait on a shared signal wake in
+/// arbitrary order, which would make simulations non-deterministic.
 type Lent = Vec<(watch::Sender<bool>, JoinHandle<(Listener, bool)>)>;
 
 fn lend(ports: Ports, router: &Router, options: &dyn Fn(bool) -> ServeOptions) -> Lent {

@@ -1,5 +1,5 @@
-//! The one transition: [`State::apply`]. Decides whether the entry is allowed at its log position, carries it out, and
-//! folds what happened into the digest. A refused entry leaves no trace but the applied index and the digest.
+//! The state transition, [`State::apply`]. It checks whether an entry is permitted at its log position, executes it,
+//! and adds the outcome to the digest. A rejected entry changes only the applied index and the digest.
 
 use super::command::{Caller, Command, Identity, MemberOp, Op};
 use super::effects::Effects;
@@ -9,13 +9,13 @@ use super::{ReadError, State, ValueError, Values, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Applies one committed entry (`None`: raft's own empty entry). `index` is exactly one above the last applied.
+    /// Applies one committed entry. `command` is `None` for raft's own empty entries.
     ///
     /// # Errors
-    /// [`ValueError`] when the store fails; the state is then unusable and the member must stop.
+    /// Returns a [`ValueError`] if the store fails. The state is then unusable and the member must stop.
     ///
     /// # Panics
-    /// When `index` does not follow the last applied.
+    /// Panics if `index` is not exactly one above the last applied index.
     pub fn apply(
         &mut self,
         index: u64,
@@ -46,7 +46,7 @@ impl State {
             self.auth.revision() >= auth_revision_before,
             "the auth revision never falls"
         );
-        // Refused entries count too: skipping one would fork the replicas.
+        // Rejected entries advance the applied index too. Skipping one would make the replicas diverge.
         self.applied_index = index;
         self.applied_term = term;
         let Effects { writes, events } = effects;
@@ -74,7 +74,7 @@ impl State {
             caller,
             op,
         } = command;
-        // The gate comes before the operation's own validation.
+        // Check permissions before the operation's own validation.
         if !decided_early(&op, &caller) && !is_unguarded(&op) {
             self.permit(&caller, &op)?;
         }
@@ -155,7 +155,7 @@ impl State {
             && caller.identity == Identity::Internal
             && self.members.get(change.id).is_none()
         {
-            // Whoever was removed while members were about to warn of it has taken what was wrong along.
+            // A member raised this alarm for a member that has since been removed, so the alarm no longer applies.
             return Err(ApplyError::MemberNotFound);
         }
         self.members.change(op, effects)?;
@@ -164,12 +164,13 @@ impl State {
         Ok(Response::Members(members.collect()))
     }
 
-    /// Decides whether the caller may ask for `op` in this state. Whoever logs in has no credential yet: its password was
-    /// compared where the login arrived.
+    /// Checks that the caller may execute `op` in this state. `Authenticate` needs no credential, because the member
+    /// that received the login has already compared the password.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], then for data under a signed token
-    /// [`ApplyError::AuthOldRevision`], for changes of auth [`ApplyError::UserNotFound`], then [`ApplyError::PermissionDenied`].
+    /// Returns the first of these that applies: [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`],
+    /// [`ApplyError::AuthOldRevision`] (key-value requests with a JWT), [`ApplyError::UserNotFound`] (admin requests),
+    /// [`ApplyError::PermissionDenied`].
     pub fn permit(&self, caller: &Caller, op: &Op) -> Result<(), ApplyError> {
         let gate = match op {
             Op::Put(put) => return self.auth.access(caller)?.put(put, &self.kv.leases),
@@ -178,8 +179,8 @@ impl State {
             Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
                 return self.permit_attached(caller, *id, |access, keys| access.write(keys));
             }
-            // Also while auth is off: whether a token or a lease lives, how a member is reached or what it understands, is nobody else's
-            // to say.
+            // Only the cluster may propose these, even while auth is disabled. They control the expiry of tokens and
+            // leases, a member's client URLs and the cluster version.
             Op::TokenRefresh(_)
             | Op::TokenExpire(_)
             | Op::LeaseExpire(..)
@@ -218,14 +219,15 @@ impl State {
             Op::Member(MemberOp::Promote(_)) => const { Gate::of("MemberPromote") },
             // Members raise alarms themselves.
             Op::Member(MemberOp::Alarm(_)) if caller.identity == Identity::Internal => Gate::Open,
-            // Whoever may look at them may not change them.
+            // Any user may list alarms, but only an admin may change them.
             Op::Member(MemberOp::Alarm(_)) => Gate::Admin,
         };
         self.pass(gate, caller)
     }
 }
 
-/// Whether a planted bug lets the entry pass because the member that took it has decided already.
+/// Planted bug: whether apply skips the permission check because the member that received the request has already made
+/// it.
 fn decided_early(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
@@ -233,7 +235,7 @@ fn decided_early(op: &Op, caller: &Caller) -> bool {
         || (caller.identity == Identity::Anonymous && planted(Bug::StaleMemberCheckB))
 }
 
-/// Whether a planted bug forgets to ask who looks after the cluster.
+/// Planted bug: whether apply skips the admin check for a compaction, an alarm or a membership change.
 fn is_unguarded(op: &Op) -> bool {
     planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_))
 }
@@ -282,7 +284,7 @@ mod tests {
             vec![put("a1", "")],
             vec![put("a", "1"), put("b", "1")],
             vec![put("b", "1"), put("a", "1")],
-            // Refused: there is no user `root`.
+            // Rejected, because there is no user `root`.
             vec![Some(enable)],
         ];
         let mut digests: Vec<u64> = logs.iter().cloned().map(digest_after).collect();

@@ -1,5 +1,5 @@
-//! What a log entry says: who asks ([`Caller`]) and for what ([`Op`]). Protobuf stops before this module; a command that
-//! exists is well-formed, but nothing here says that it is allowed.
+//! The contents of a log entry: the [`Caller`] and the requested [`Op`]. These types are independent of protobuf. A
+//! command is always well-formed, but its permissions have not been checked yet.
 
 use super::name::{RoleName, UserName};
 use super::password::PasswordHash;
@@ -7,21 +7,22 @@ use super::v2;
 use super::version::Version;
 use bytes::Bytes;
 
-/// One committed request.
+/// One committed request, with its caller.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Command {
-    /// Drawn by the member that took the request; finds the waiting call again, and marks it in traces.
+    /// Random id chosen by the member that received the request. It matches the entry to the waiting call and
+    /// identifies the request in traces.
     pub request_id: u64,
-    /// Who asks, as it was known when the request was proposed.
+    /// The caller, as resolved when the request was proposed.
     pub caller: Caller,
-    /// What is asked.
+    /// The requested operation.
     pub op: Op,
 }
 
-/// Who asks, and under which auth revision that was found out.
+/// The identity behind a request, and the auth revision at which it was resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// The identity that the request's credential gave.
+    /// Identity resolved from the request's credential.
     pub identity: Identity,
     /// Auth revision of the view in which the identity was resolved; 0 for an anonymous caller.
     pub auth_revision: u64,
@@ -34,114 +35,119 @@ impl Caller {
         auth_revision: 0,
     };
 
-    /// The cluster itself.
+    /// The cluster itself, as the caller of entries that members propose on their own.
     pub const INTERNAL: Caller = Caller {
         identity: Identity::Internal,
         auth_revision: 0,
     };
 }
 
-/// Where a request's authority comes from.
+/// The party on whose behalf a request runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Identity {
-    /// No credential was presented, or auth was off where it was.
+    /// No credential was presented, or auth was disabled on the member that received the request.
     Anonymous,
-    /// A user, named by a credential that can die before the request is decided.
+    /// A user and the credential it presented. The credential may become invalid before the request is applied.
     User(UserName, Credential),
     /// The cluster itself (expiry and refresh of tokens, expiry of leases).
     Internal,
 }
 
-/// What named the user.
+/// The credential that a user presented with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
-    /// A simple token and the user's epoch when it was resolved.
+    /// A simple token, with the user's epoch at the time the token was resolved.
     SimpleToken(TokenKey, u64),
-    /// A signed token and its `revision` claim.
+    /// A JWT, with its `revision` claim.
     Jwt(u64),
-    /// A client certificate's common name.
+    /// The common name (CN) of a client certificate.
     Certificate,
 }
 
-/// A simple token as the store knows it: ordered by login, and no secret.
+/// Identifies a simple token in the store. Keys sort in login order and contain no secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TokenKey {
-    /// Log index of the login that made the token.
+    /// Log index of the login that issued the token.
     pub index: u64,
     /// SHA-256 of the token's random prefix.
     pub prefix_hash: [u8; 32],
 }
 
-/// What is asked.
+/// The operation that a log entry requests.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Op {
     /// Writes one key.
     Put(Put),
     /// Deletes the keys of a range.
     DeleteRange(DeleteRange),
-    /// Compares, then runs one of two branches.
+    /// Evaluates comparisons, then runs the success or the failure branch.
     Txn(Txn),
-    /// Forgets what was written before this revision, except what is still the state there.
+    /// Compacts the key history: discards the versions that are not needed to read at this revision or later.
     Compact(i64),
     /// Creates a lease.
     LeaseGrant(LeaseGrant),
-    /// Ends a lease and deletes the keys attached to it.
+    /// Revokes a lease and deletes the keys attached to it.
     LeaseRevoke(i64),
-    /// Gives a lease its full time again.
+    /// Renews a lease for its full TTL.
     LeaseRenew(i64),
-    /// Ends a lease that was not renewed in time. By the cluster only, with the log index of the last renewal when it was
-    /// found to be due: if there has been another since, the lease lives on.
+    /// Expires a lease that was not renewed in time. Only the cluster may propose this. Holds the lease id and the log
+    /// index of the last renewal known to the proposer. If the lease has been renewed since, the entry has no effect.
     LeaseExpire(i64, u64),
-    /// Notes how many seconds were left of each lease, for a leader that knows nothing better. By the cluster only.
+    /// Records the remaining TTL of leases, as pairs of id and seconds, for use by a later leader. Only the cluster may
+    /// propose this.
     LeaseCheckpoint(Vec<(i64, i64)>),
-    /// Concerns the members of the cluster.
+    /// Changes the cluster's membership or alarms.
     Member(MemberOp),
-    /// Switches auth on.
+    /// Enables auth.
     AuthEnable,
-    /// Switches auth off and drops every token.
+    /// Disables auth and revokes all tokens.
     AuthDisable,
-    /// Issues a token for a password that has been compared.
+    /// Issues a token to a user whose password has been verified.
     Authenticate(Authenticate),
     /// Creates a user without roles.
     UserAdd(UserAdd),
     /// Deletes a user and its tokens.
     UserDelete(UserName),
-    /// Replaces a user's password and drops its tokens.
+    /// Replaces a user's password and revokes the user's tokens.
     UserChangePassword(UserName, PasswordHash),
-    /// Gives a role to a user.
+    /// Grants a role to a user.
     UserGrantRole(UserName, RoleName),
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     UserRevokeRole(UserName, RoleName),
     /// Creates a role without permissions.
     RoleAdd(RoleName),
-    /// Deletes a role and takes it from every user.
+    /// Deletes a role and revokes it from every user.
     RoleDelete(RoleName),
-    /// Adds a permission to a role. `None`: the request carried none, which is refused only after the gate.
+    /// Grants a permission to a role. `None` means that the request had no permission, which is rejected only after the
+    /// admin check.
     RoleGrantPermission(RoleName, Option<Permission>),
-    /// Takes the permissions with exactly this key and range end from a role.
+    /// Revokes a role's permission on exactly this key and range end.
     RoleRevokePermission(RoleName, RawRange),
-    /// Says that tokens have been used. By the cluster only; tokens that are gone stay gone.
+    /// Records that simple tokens have been used, which postpones their expiry. Only the cluster may propose this.
+    /// Tokens that no longer exist are ignored.
     TokenRefresh(Vec<TokenKey>),
-    /// Ends tokens that nobody has used for long. By the cluster only; each with the number of uses reported when it was
-    /// found to be due: if another has been reported since, the token lives on.
+    /// Expires idle simple tokens. Only the cluster may propose this. Each token comes with the refresh count known to
+    /// the proposer, and is kept if it has been refreshed since.
     TokenExpire(Vec<(TokenKey, u64)>),
-    /// Concerns what the v2 API keeps, which has callers of its own.
+    /// A command of the v2 API, which has its own users and carries its own caller.
     V2(Box<v2::Command>),
-    /// All members understand this version. By the cluster only; it never falls.
+    /// Raises the cluster version to one that all members support. Only the cluster may propose this. The version never
+    /// decreases.
     ClusterVersion(Version),
 }
 
-/// A key and a range end as they came over the wire. Empty end: the key alone; one zero byte: everything from the key on.
+/// A key and a range end as sent by the client. An empty end selects the single key, and an end of one zero byte
+/// selects all keys from `key` on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RawRange {
-    /// First key.
+    /// First key of the range.
     pub key: Bytes,
-    /// Where the range ends, exclusive.
+    /// Exclusive end of the range.
     pub range_end: Bytes,
 }
 
 impl RawRange {
-    /// One key alone.
+    /// Returns the range that selects only `key`.
     pub fn single(key: &Bytes) -> RawRange {
         RawRange {
             key: key.clone(),
@@ -150,7 +156,7 @@ impl RawRange {
     }
 }
 
-/// Writes one key.
+/// Request to write one key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Put {
     /// The key, never empty.
@@ -159,124 +165,124 @@ pub struct Put {
     pub value: Bytes,
     /// Lease to attach, 0 for none.
     pub lease: i64,
-    /// Answer with the previous key-value pair.
+    /// Whether to return the previous key-value pair.
     pub prev_kv: bool,
-    /// Keep the value and change the rest; the key must exist.
+    /// Whether to keep the current value. The key must exist.
     pub ignore_value: bool,
-    /// Keep the lease; the key must exist.
+    /// Whether to keep the current lease. The key must exist.
     pub ignore_lease: bool,
 }
 
-/// A new lease.
+/// Request to create a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaseGrant {
-    /// Its id, not 0.
+    /// Lease id; must not be 0.
     pub id: i64,
-    /// How long it lives without renewal, seconds.
+    /// Time to live in seconds.
     pub ttl: i64,
 }
 
-/// What is asked about the members.
+/// A change to the cluster's membership or alarms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberOp {
-    /// Says what a member is called and where clients reach it. By the member itself only.
+    /// Publishes a member's name and client URLs. Only the member itself proposes this.
     Publish(MemberPublish),
-    /// Takes in a member.
+    /// Adds a member.
     Add(MemberAdd),
-    /// Removes a member for good.
+    /// Removes a member permanently.
     Remove(u64),
-    /// Says where the others reach a member from now on.
+    /// Replaces a member's peer URLs.
     Update(u64, Vec<String>),
-    /// Gives a learner its vote.
+    /// Promotes a learner to a voter.
     Promote(u64),
-    /// Says that something is wrong with a member, or is no more.
+    /// Raises or clears an alarm.
     Alarm(AlarmChange),
 }
 
-/// A new member.
+/// Request to add a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAdd {
-    /// Its id, drawn by whoever took the request.
+    /// Id of the new member, chosen at random by the member that received the request.
     pub id: u64,
-    /// Where the others reach it.
+    /// Peer URLs of the new member.
     pub peer_urls: Vec<String>,
-    /// Whether it gets no vote for now.
+    /// Whether the member joins as a non-voting learner.
     pub learner: bool,
 }
 
-/// What is wrong with a member, and stays known until an administrator says that it is over.
+/// A problem with a member. An alarm stays active until an administrator clears it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// Its store has grown as far as it may: the cluster takes nothing more that needs space.
+    /// The member's store has reached its size quota. The cluster rejects requests that need more space.
     NoSpace,
-    /// Its data is not that of the others: the cluster neither writes nor answers.
+    /// The member's data differs from that of the other members. The cluster rejects reads and writes.
     Corrupt,
 }
 
-/// An alarm begins or ends.
+/// Request to raise or clear an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AlarmChange {
-    /// The member that it is about.
+    /// Id of the member that the alarm is for.
     pub id: u64,
-    /// Which.
+    /// Type of the alarm.
     pub alarm: Alarm,
-    /// Whether it begins.
+    /// `true` raises the alarm, and `false` clears it.
     pub active: bool,
 }
 
-/// What a member says of itself when it starts.
+/// The name and client URLs that a member publishes when it starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberPublish {
-    /// Which member.
+    /// Id of the member.
     pub id: u64,
-    /// Its name.
+    /// Name of the member.
     pub name: String,
-    /// Where clients reach it.
+    /// Client URLs of the member.
     pub client_urls: Vec<String>,
 }
 
-/// Deletes the keys of a range.
+/// Request to delete the keys of a range.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteRange {
-    /// Which keys.
+    /// Keys to delete.
     pub range: RawRange,
-    /// Answer with what was deleted.
+    /// Whether to return the deleted key-value pairs.
     pub prev_kv: bool,
 }
 
-/// Reads the keys of a range.
+/// Request to read the keys of a range.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Range {
-    /// Which keys.
+    /// Keys to read.
     pub range: RawRange,
-    /// Most keys to answer with, 0 for all.
+    /// Maximum number of keys to return; 0 means no limit.
     pub limit: i64,
-    /// Key-value revision to read at, 0 or less for the newest.
+    /// Key-value revision to read at; 0 or less means the latest.
     pub revision: i64,
-    /// Order of the answer; `None` leaves key order.
+    /// Sort order of the result; `None` means key order.
     pub sort: Option<(SortTarget, SortOrder)>,
-    /// Leave values out.
+    /// Whether to omit the values.
     pub keys_only: bool,
-    /// Answer with the count alone.
+    /// Whether to return only the number of keys.
     pub count_only: bool,
-    /// Lowest and highest mod revision to answer with, 0 for no bound.
+    /// Minimum and maximum mod revision of the returned keys; 0 means no bound.
     pub mod_revision: (i64, i64),
-    /// Lowest and highest create revision to answer with, 0 for no bound.
+    /// Minimum and maximum create revision of the returned keys; 0 means no bound.
     pub create_revision: (i64, i64),
 }
 
-/// What a range's answer is sorted by.
+/// The field by which the result of a range read is sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SortTarget {
-    /// The key.
+    /// Sort by key.
     Key,
-    /// Puts since creation.
+    /// Sort by version, the number of puts since the key was created.
     Version,
-    /// Creation.
+    /// Sort by create revision.
     Create,
-    /// Last change.
+    /// Sort by mod revision.
     Mod,
-    /// The value, bytewise.
+    /// Sort by value, bytewise.
     Value,
 }
 
@@ -289,42 +295,42 @@ pub enum SortOrder {
     Descend,
 }
 
-/// Compares, then runs one of two branches.
+/// A transaction: evaluates comparisons, then runs the success or the failure branch.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Txn {
-    /// All must hold for `success` to run.
+    /// Comparisons that must all hold for `success` to run.
     pub compares: Vec<Compare>,
-    /// Runs when every comparison holds.
+    /// Operations to run if every comparison holds.
     pub success: Vec<TxnOp>,
-    /// Runs otherwise.
+    /// Operations to run if any comparison fails.
     pub failure: Vec<TxnOp>,
 }
 
 /// One operation of a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnOp {
-    /// A read.
+    /// Reads a range of keys.
     Range(Range),
-    /// A write.
+    /// Writes one key.
     Put(Put),
-    /// A deletion.
+    /// Deletes a range of keys.
     DeleteRange(DeleteRange),
-    /// A transaction inside the transaction.
+    /// A nested transaction.
     Txn(Txn),
 }
 
-/// One comparison; with a range it must hold for every key in it.
+/// One comparison of a transaction. A comparison on a range must hold for every key in the range.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compare {
-    /// Which keys; an absent single key counts as one with all-zero fields (but fails every value comparison).
+    /// Keys to compare. A missing key is treated as having all numeric fields zero, and fails every value comparison.
     pub range: RawRange,
-    /// How the key's field must relate to the operand.
+    /// Required relation between the key's field and the operand.
     pub relation: Relation,
-    /// The field and the operand.
+    /// The field to compare and the value to compare it with.
     pub operand: Operand,
 }
 
-/// How a comparison relates the stored field to its operand.
+/// Comparison operator between a key's stored field and the operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// Stored = operand.
@@ -337,83 +343,87 @@ pub enum Relation {
     NotEqual,
 }
 
-/// The field that a comparison looks at, with what it is compared to.
+/// The field that a comparison reads, with the value to compare it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand {
-    /// Puts since creation.
+    /// Compares the version, the number of puts since the key was created.
     Version(i64),
-    /// Revision of creation.
+    /// Compares the create revision.
     Create(i64),
-    /// Revision of the last change.
+    /// Compares the mod revision.
     Mod(i64),
-    /// The value.
+    /// Compares the value.
     Value(Bytes),
-    /// The attached lease.
+    /// Compares the id of the attached lease.
     Lease(i64),
 }
 
-/// A login whose password has been compared.
+/// Request to issue a token for a login whose password has been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authenticate {
-    /// Who logs in.
+    /// Name of the user who logs in.
     pub user: UserName,
-    /// The user's epoch when its hash was read for comparison.
+    /// The user's epoch at the time its password hash was read for the comparison.
     pub epoch: u64,
-    /// Which kind of token to issue.
+    /// Kind of token to issue.
     pub kind: TokenKind,
     /// SHA-256 of the token's random prefix.
     pub prefix_hash: [u8; 32],
-    /// How many tokens there may be, as the member that took the login was told: flags differ, the entry must not.
+    /// Token limits configured on the member that received the login. They are part of the entry because flags may
+    /// differ between members, but all members must apply the entry identically.
     pub limits: TokenLimits,
 }
 
-/// How many simple tokens may live at the same time. The default is none: entries of versions without limits.
+/// Limits on the number of live simple tokens. The default is unlimited, which is how entries written by versions
+/// without limits are applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TokenLimits {
-    /// Of one user: a further login ends the one that was least recently refreshed, in the log's order. 0: no limit.
+    /// Maximum number of live tokens per user; 0 means no limit. A login beyond it evicts the user's least recently
+    /// refreshed token, in log order.
     pub per_user: u64,
-    /// Of all users: a further login is refused, unless it makes room by itself. 0: no limit.
+    /// Maximum number of live tokens in total; 0 means no limit. A login beyond it is rejected, unless the per-user
+    /// limit evicts a token to make space.
     pub total: u64,
 }
 
-/// Kinds of tokens.
+/// The kind of token that a login issues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenKind {
-    /// Random text, kept in replicated state.
+    /// A random token that is kept in the replicated state.
     Simple,
-    /// Signed text, kept nowhere.
+    /// A signed JSON Web Token (JWT), which the server does not store.
     Jwt,
 }
 
-/// A new user.
+/// Request to create a user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserAdd {
-    /// Its name; empty is refused, after the gate.
+    /// Name of the user. An empty name is rejected, after the admin check.
     pub name: UserName,
-    /// What its password is compared with; empty for a `no_password` user.
+    /// Hash of the user's password; empty for a `no_password` user.
     pub password: PasswordHash,
-    /// Whether the user can be named by certificates only.
+    /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
 }
 
-/// A right on a range of keys.
+/// A permission to read or write a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Permission {
-    /// What may be done. An unknown kind is stored and gives no right (etcd's `range_perm_cache.go`).
+    /// The allowed access. An unknown kind is stored but grants nothing (etcd's `range_perm_cache.go`).
     pub kind: PermissionKind,
-    /// On which keys.
+    /// Keys that the permission covers.
     pub range: RawRange,
 }
 
-/// What a permission allows.
+/// The access that a permission allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PermissionKind {
-    /// Reading.
+    /// Read access.
     Read,
-    /// Writing.
+    /// Write access.
     Write,
-    /// Both.
+    /// Read and write access.
     ReadWrite,
-    /// A number that this version does not know.
+    /// A permission type number that this version does not know.
     Unknown(i32),
 }

@@ -1,5 +1,5 @@
-//! Hashes that tell members apart: over every entry and its outcome, over the auth store, over the keys. Each value is
-//! written with its length or as a number of fixed size, so that no two different states are written alike.
+//! Hashes that detect divergence between members. They cover each entry with its outcome, the auth store, and the keys.
+//! Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
 
 use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, TokenKey};
 pub(super) use super::fingerprint::Fingerprint;
@@ -11,7 +11,8 @@ use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, Meta, TokenRecord, UserRecord,
 };
 
-/// The digest after the entry that did `applied`, where `meta` is the state after it with the digest before it.
+/// Returns the running digest after an entry with the outcome `applied`. `meta` describes the state after the entry,
+/// but still holds the previous digest.
 pub(super) fn of_entry(meta: &Meta, applied: &Applied) -> u64 {
     let mut fingerprint = Fingerprint::default();
     fingerprint.number(meta.digest);
@@ -26,7 +27,7 @@ pub(super) fn of_entry(meta: &Meta, applied: &Applied) -> u64 {
     fingerprint.finish()
 }
 
-/// The hash of the auth store: the auth part of `meta`, and the records in order of their names and keys.
+/// Returns the hash of the auth store: the auth fields of `meta`, then users, roles and tokens in sorted order.
 pub(super) fn of_auth<'a>(
     meta: &Meta,
     users: impl ExactSizeIterator<Item = (&'a UserName, &'a UserRecord)>,
@@ -54,7 +55,7 @@ pub(super) fn of_auth<'a>(
 }
 
 impl Fingerprint {
-    /// Writes one version of a key.
+    /// Adds one version of a key to the hash.
     pub(super) fn kv(&mut self, at: KvRevision, record: &KvRecord) {
         let KvRecord {
             key,
@@ -260,7 +261,7 @@ impl Fingerprint {
                     self.member(member);
                 }
             }
-            // What was done stands in the writes.
+            // The changes of a successful v2 command are hashed with the entry's writes.
             Response::V2(result) => {
                 self.tag(10);
                 self.optional(result.as_ref().err(), |fingerprint, refusal| {
@@ -339,7 +340,7 @@ impl Fingerprint {
     }
 }
 
-/// Numbers are part of the digest: append, never renumber.
+/// Returns the number that represents an error in the digest. Append new numbers and never change existing ones.
 fn refusal_number(refusal: &ApplyError) -> u8 {
     match refusal {
         ApplyError::UserEmpty => 0,

@@ -1,18 +1,18 @@
-//! What an entry does besides its answer, collected while it is applied.
+//! Side effects of an entry, collected while it is applied.
 
 use super::outcome::{Event, Write};
 
-/// Writes for the store and events for watchers, both in order. Empty for a refused entry.
+/// The store writes and watch events of one entry, both in order. Empty for a rejected entry.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// What the store must write.
+    /// Changes that the store must persist.
     pub(super) writes: Vec<Write>,
-    /// What watchers see.
+    /// Events for watchers.
     pub(super) events: Vec<Event>,
 }
 
 impl Effects {
-    /// Whether nothing was done.
+    /// Whether the entry produced no writes and no events.
     pub(super) fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.events.is_empty()
     }

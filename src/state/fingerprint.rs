@@ -1,14 +1,14 @@
-//! A hash that is computed value by value, each written with its length or as a number of fixed size, so that no two different
-//! sequences are written alike.
+//! An incremental hasher. Every value is length-prefixed or of fixed size, so two different sequences of values never
+//! have the same encoding.
 
 use xxhash_rust::xxh3::Xxh3;
 
-/// A hash that is being computed.
+/// Incremental XXH3 hasher with an unambiguous encoding of values.
 #[derive(Default)]
 pub(super) struct Fingerprint(Xxh3);
 
 impl Fingerprint {
-    /// The hash of what was written.
+    /// Returns the hash of all values written so far.
     pub(super) fn finish(&self) -> u64 {
         self.0.digest()
     }
@@ -33,7 +33,7 @@ impl Fingerprint {
         self.number(u64::try_from(length).expect("lengths fit in 64 bits"));
     }
 
-    /// Writes as many bytes as there always are.
+    /// Hashes `bytes` without a length prefix. Use it only for values of fixed size.
     pub(super) fn raw(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }

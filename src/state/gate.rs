@@ -1,43 +1,44 @@
-//! Who may make which call while auth is on: one table, of which the server asks and from which `tests/it/gates.rs` makes its
-//! questions. Which keys somebody may touch is decided with the message, in `auth/authorize.rs`.
+//! The table of what each RPC requires of its caller while auth is enabled. The server enforces the table, and
+//! `tests/it/gates.rs` derives its cases from it. Permissions on individual keys depend on the request and are checked
+//! in `auth/authorize.rs`.
 
 use super::State;
 use super::command::Caller;
 use super::outcome::ApplyError;
 use crate::planted::{Bug, planted};
 
-/// What a call asks of whoever makes it.
+/// The authorisation that an RPC requires of its caller while auth is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gate {
-    /// Nothing: whoever has no good credential needs it to get one.
+    /// No credential is required, because clients need the call to obtain one.
     Open,
-    /// A good credential.
+    /// Any valid credential is required.
     Known,
-    /// The right to every key that it touches.
+    /// The caller needs permission for every key that the call touches.
     Keys,
-    /// The role `root`, or to be the user, or to hold the role, that it asks for.
+    /// The caller must have the role `root`, be the requested user, or hold the requested role.
     Own,
-    /// The role `root`.
+    /// The caller must have the role `root`.
     Admin,
 }
 
-/// Who calls.
+/// A class of callers that an [`Gate`] either admits or rejects as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// Nobody: no token.
+    /// A caller without a token.
     Anonymous,
-    /// Somebody whose token is none.
+    /// A caller with an invalid token.
     BadToken,
     /// A user without any role.
     Powerless,
-    /// A user who may read and write the keys in question, or who asks for itself.
+    /// A user who may read and write the keys in question, or who requests its own user or role.
     Entitled,
     /// A user with the role `root`.
     Admin,
 }
 
 impl Who {
-    /// Everybody.
+    /// All classes of callers.
     pub const ALL: [Who; 5] = [
         Who::Anonymous,
         Who::BadToken,
@@ -49,7 +50,7 @@ impl Who {
 
 use Gate::{Admin, Keys, Known, Open, Own};
 
-/// Every call of etcd's services that the server answers, by its name in the protocol.
+/// Every etcd RPC that the server implements, by protocol name, with its auth requirement.
 pub const CALLS: [(&str, Gate); 49] = [
     ("Range", Keys),
     ("RangeStream", Keys),
@@ -59,12 +60,12 @@ pub const CALLS: [(&str, Gate); 49] = [
     ("Compact", Admin),
     ("Watch", Keys),
     ("LeaseGrant", Known),
-    // The keys that hang on the lease; one without keys asks for a good credential alone.
+    // These need permission for the keys attached to the lease. A lease without keys needs only a valid credential.
     ("LeaseRevoke", Keys),
     ("LeaseKeepAlive", Keys),
     ("LeaseTimeToLive", Keys),
     ("LeaseLeases", Keys),
-    // The keys under the name of the lock or election.
+    // These need permission for the keys under the name of the lock or election.
     ("Lock", Keys),
     ("Unlock", Keys),
     ("Campaign", Keys),
@@ -95,7 +96,7 @@ pub const CALLS: [(&str, Gate); 49] = [
     ("MemberUpdate", Admin),
     ("MemberPromote", Admin),
     ("Status", Known),
-    // To look at them; to change one asks for the role `root`.
+    // This applies to listing alarms. Changing one requires the role `root`.
     ("Alarm", Known),
     ("Hash", Admin),
     ("HashKV", Admin),
@@ -106,10 +107,11 @@ pub const CALLS: [(&str, Gate); 49] = [
 ];
 
 impl Gate {
-    /// The gate of a call. Used in constants, so that a call without a row does not compile.
+    /// Returns the requirement of the RPC named `call`. It is used in constants, so an RPC that is missing from the
+    /// table fails to compile.
     ///
     /// # Panics
-    /// When no row has that name.
+    /// Panics if the table has no RPC with that name.
     pub const fn of(call: &str) -> Gate {
         let mut at = 0;
         while at < CALLS.len() {
@@ -122,10 +124,12 @@ impl Gate {
         panic!("no row of the table has this call")
     }
 
-    /// What the gate says to `who`; no answer of the call itself comes before it.
+    /// Returns the result of the auth check for a class of callers. The server makes this check before any validation
+    /// of the request itself.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such
+    /// a caller is rejected.
     pub fn answer(self, who: Who) -> Result<(), ApplyError> {
         match (self, who) {
             (Gate::Open, _) | (_, Who::Admin) => Ok(()),
@@ -139,7 +143,7 @@ impl Gate {
     }
 }
 
-/// `==` for text, which constants cannot use.
+/// Compares two strings, since `==` is not available in a `const fn`.
 const fn is_same(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     if one.len() != other.len() {
@@ -156,11 +160,11 @@ const fn is_same(one: &str, other: &str) -> bool {
 }
 
 impl State {
-    /// Lets a caller through a gate, as far as that can be said without the message: where keys or names count, a good
-    /// credential is the least.
+    /// Checks the part of an auth requirement that does not depend on the request. For requirements on keys or names,
+    /// it checks only that the credential is valid.
     ///
     /// # Errors
-    /// As [`State::check_identity`], or [`State::check_admin`].
+    /// Returns the errors of [`State::check_identity`] or [`State::check_admin`].
     pub fn pass(&self, gate: Gate, caller: &Caller) -> Result<(), ApplyError> {
         match gate {
             Gate::Open => Ok(()),

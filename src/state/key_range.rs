@@ -1,20 +1,21 @@
-//! What a key and a range end mean: [`KeyRange`], the half-open interval that grants, checks and reads all share, so
-//! that a request is never decided on one range and carried out on another. It knows nothing of users or of data.
+//! [`KeyRange`], the half-open interval that a key and a range end denote. Grants, permission checks and reads all use
+//! it, so a request is never authorised for one range and executed on another. This module knows nothing about users or
+//! data.
 
 use super::command::RawRange;
 use bytes::Bytes;
 
-/// Where an interval of keys ends. Ordered; [`UpperBound::Open`] lies behind every key.
+/// Exclusive upper bound of a key interval. [`UpperBound::Open`] sorts after every key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum UpperBound {
-    /// Right before this key.
+    /// The interval ends just before this key.
     Before(Bytes),
-    /// Nowhere: every key from the start on belongs to it.
+    /// The interval is unbounded: it contains every key from its start on.
     Open,
 }
 
 impl UpperBound {
-    /// Whether `key` lies before this end.
+    /// Whether `key` sorts before this bound.
     pub(super) fn is_above(&self, key: &Bytes) -> bool {
         match self {
             UpperBound::Before(end) => key < end,
@@ -22,7 +23,7 @@ impl UpperBound {
         }
     }
 
-    /// Whether an interval that starts at `start` leaves no key between this end and itself.
+    /// Whether an interval with this bound overlaps or is adjacent to a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
             UpperBound::Before(end) => start <= end,
@@ -31,18 +32,18 @@ impl UpperBound {
     }
 }
 
-/// The keys from `start` (inclusive) to `end` (exclusive); no keys at all if the end does not lie above the start.
+/// The keys from `start` (inclusive) to `end` (exclusive). The range is empty if the end is not above the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyRange {
-    /// The first key.
+    /// Inclusive lower bound.
     pub(super) start: Bytes,
-    /// Where it ends.
+    /// Exclusive upper bound.
     pub(super) end: UpperBound,
 }
 
 impl KeyRange {
-    /// The interval of one key. No key lies between `key` and `key` followed by a zero byte, so the interval holds
-    /// exactly that key and needs no case of its own.
+    /// Returns the interval that contains exactly `key`. No key sorts between `key` and `key` followed by a zero byte,
+    /// so single keys need no special case.
     pub(super) fn single(key: &Bytes) -> KeyRange {
         let mut successor = Vec::with_capacity(key.len() + 1);
         successor.extend_from_slice(key);
@@ -53,7 +54,7 @@ impl KeyRange {
         }
     }
 
-    /// The same interval with the key that it ends before.
+    /// Planted bug: extends the interval to include its exclusive end key.
     pub(super) fn with_its_end(self) -> KeyRange {
         let end = match self.end {
             UpperBound::Before(end) => KeyRange::single(&end).end,
@@ -65,15 +66,15 @@ impl KeyRange {
         }
     }
 
-    /// Whether no key belongs to it.
+    /// Whether the interval contains no key.
     pub(super) fn is_empty(&self) -> bool {
         !self.end.is_above(&self.start)
     }
 }
 
 impl RawRange {
-    /// The interval that it names. An empty end is the key alone, one zero byte is no end (etcd's
-    /// `server/auth/range_perm_cache.go`).
+    /// Converts the range to an interval. An empty end selects the single key, and an end of one zero byte is unbounded
+    /// (etcd's `server/auth/range_perm_cache.go`).
     pub(super) fn interval(&self) -> KeyRange {
         match &self.range_end[..] {
             [] => KeyRange::single(&self.key),
@@ -88,12 +89,12 @@ impl RawRange {
         }
     }
 
-    /// Whether it names one key, which is then looked up instead of searched for.
+    /// Whether the range selects a single key, which allows a point lookup instead of a scan.
     pub fn is_single(&self) -> bool {
         self.range_end.is_empty()
     }
 
-    /// Whether `key` belongs to it.
+    /// Whether the range contains `key`.
     pub fn contains(&self, key: &[u8]) -> bool {
         match &self.range_end[..] {
             [] => key == &self.key[..],
@@ -102,13 +103,13 @@ impl RawRange {
         }
     }
 
-    /// Whether no key belongs to it.
+    /// Whether the range contains no key.
     pub fn is_empty(&self) -> bool {
         self.interval().is_empty()
     }
 
-    /// The interval that a grant of it gives; `None` for an empty key and for a range that holds no key, which etcd
-    /// refuses since 3.5.8.
+    /// Returns the interval that a permission on this range grants. Returns `None` for an empty key or an empty range,
+    /// which etcd rejects since 3.5.8.
     pub(super) fn granted(&self) -> Option<KeyRange> {
         let interval = self.interval();
         (!self.key.is_empty() && !interval.is_empty()).then_some(interval)

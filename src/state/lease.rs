@@ -1,4 +1,5 @@
-//! Leases, and the keys attached to each. When a lease ends is not known here: the cluster says so in entries of its own.
+//! Leases and the keys attached to them. This module has no clock: leases expire through entries that the cluster
+//! proposes.
 
 use super::command::LeaseGrant;
 use super::effects::Effects;
@@ -8,19 +9,19 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// Longest time to live, seconds: etcd's figure (`server/lease/lessor.go`).
+/// Maximum lease TTL in seconds, as in etcd (`server/lease/lessor.go`).
 const TTL_MAX: i64 = 9_000_000_000;
 
-/// Every live lease. Clones share structure.
+/// All live leases. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Leases {
     records: OrdMap<i64, LeaseRecord>,
-    /// Derived from the keys' newest versions.
+    /// Pairs of lease id and attached key, derived from the latest version of each key.
     attached: OrdSet<(i64, Bytes)>,
 }
 
 impl Leases {
-    /// Leases without keys; those follow with [`Leases::attach`].
+    /// Builds the lease table from stored records. The caller attaches the keys afterwards with [`Leases::attach`].
     pub(super) fn restore(records: BTreeMap<i64, LeaseRecord>) -> Leases {
         Leases {
             records: records.into_iter().collect(),
@@ -28,7 +29,7 @@ impl Leases {
         }
     }
 
-    /// The leases by id.
+    /// Returns all leases by id.
     pub(super) fn records(&self) -> BTreeMap<i64, LeaseRecord> {
         self.records
             .iter()
@@ -36,12 +37,12 @@ impl Leases {
             .collect()
     }
 
-    /// A live lease.
+    /// Returns the lease with this id, if it exists.
     pub(super) fn get(&self, id: i64) -> Option<LeaseRecord> {
         self.records.get(&id).copied()
     }
 
-    /// The keys attached to a lease, in order.
+    /// Returns the keys attached to a lease, in key order.
     pub(super) fn keys(&self, id: i64) -> impl Iterator<Item = &Bytes> {
         let attached = self.attached.range((id, Bytes::new())..);
         attached
@@ -49,7 +50,7 @@ impl Leases {
             .map(|(_, key)| key)
     }
 
-    /// Takes note that `key`, which was attached to lease `before`, is attached to lease `now`; 0 stands for none.
+    /// Moves `key` from the lease `before` to the lease `now`. An id of 0 means no lease.
     pub(super) fn attach(&mut self, key: &Bytes, before: i64, now: i64) {
         if before == now {
             return;
@@ -62,10 +63,11 @@ impl Leases {
         }
     }
 
-    /// Creates a lease, by the entry at `index`.
+    /// Creates a lease. `index` is the log index of the entry.
     ///
     /// # Errors
-    /// [`ApplyError::LeaseNotFound`] for id 0, [`ApplyError::LeaseTtlTooLarge`], [`ApplyError::LeaseExists`].
+    /// Returns [`ApplyError::LeaseNotFound`] for id 0, [`ApplyError::LeaseTtlTooLarge`] if the TTL is above the
+    /// maximum, and [`ApplyError::LeaseExists`] if the id is in use.
     pub(super) fn grant(
         &mut self,
         index: u64,
@@ -91,7 +93,7 @@ impl Leases {
         Ok(())
     }
 
-    /// Gives a lease its full time again, by the entry at `index`. Gives that time, if there is such a lease.
+    /// Renews a lease at log index `index`. Returns its full TTL, or `None` if the lease does not exist.
     pub(super) fn renew(&mut self, index: u64, id: i64, effects: &mut Effects) -> Option<i64> {
         let lease = LeaseRecord {
             remaining_ttl: 0,
@@ -102,7 +104,7 @@ impl Leases {
         Some(lease.ttl)
     }
 
-    /// Notes what is left of leases; those that are gone stay gone.
+    /// Records the remaining TTL of each listed lease. Leases that no longer exist are ignored.
     pub(super) fn checkpoint(&mut self, left: &[(i64, i64)], effects: &mut Effects) {
         for (id, remaining_ttl) in left {
             if let Some(lease) = self.get(*id) {

@@ -1,8 +1,9 @@
-//! The replicated state machine: auth store, permissions, key index, transactions. Pure: same state and same entry give
-//! the same result on every member, so nothing here knows a clock, randomness, I/O, threads or async.
+//! The replicated state machine: auth store, permissions, key index and transactions. It is deterministic: the same
+//! state and entry give the same result on every member. This module therefore uses no clock, randomness, I/O, threads
+//! or async.
 //!
-//! [`State::apply`] is the only visible transition and [`State::restore`] the only constructor. A clone is cheap (the maps share
-//! structure), which is how a member publishes one consistent view to its readers.
+//! [`State::apply`] is the only observable state transition, and [`State::restore`] is the only constructor. Clones are
+//! cheap because the maps share structure, so a member publishes a consistent view to its readers by cloning.
 
 #![deny(
     clippy::disallowed_methods,
@@ -68,19 +69,19 @@ pub struct State {
     v2: V2,
 }
 
-/// What a login needs to know of a user.
+/// The part of a user's record that is needed to check a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginRecord {
-    /// What to compare the password with; empty: no password can match.
+    /// Hash to compare the password with. If it is empty, no password matches.
     pub password: PasswordHash,
-    /// Whether the user can be named by certificates only.
+    /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
-    /// The epoch to carry in the `Authenticate` entry.
+    /// The user's epoch, to be included in the `Authenticate` entry.
     pub epoch: u64,
 }
 
 impl State {
-    /// Builds the state from what is stored, with every derived structure.
+    /// Builds the state, including all derived structures, from its stored form.
     pub fn restore(image: Image) -> State {
         let Image {
             meta,
@@ -109,28 +110,28 @@ impl State {
         }
     }
 
-    /// For a planted bug: whoever was known before keeps the rights of then.
+    /// Planted bug: users that exist in `before` keep the cached permissions they had there.
     pub(crate) fn keep_rights_of(&mut self, before: &State) {
         self.auth.keep_rights_of(&before.auth);
     }
 
-    /// For a planted bug: nobody has any right.
+    /// Planted bug: clears the cached permissions of every user. Admins stay admins.
     pub(crate) fn forget_rights(&mut self) {
         self.auth.forget_rights();
     }
 
-    /// Starts a pass that removes the versions which are obsolete now.
+    /// Starts a sweep that removes the versions made obsolete by the latest compaction.
     pub(crate) fn begin_sweep(&self) -> Sweep {
         Sweep::new(&self.kv)
     }
 
-    /// Continues `sweep` for as long as the `budget` of versions lasts. Returns those that the store can remove, too; it must
-    /// remove the older versions of a key first. The state remains equal to what it was.
+    /// Advances `sweep` by examining at most `budget` versions. Returns the removed versions, which the store can then
+    /// delete, oldest version of each key first. The observable state does not change.
     pub(crate) fn sweep(&mut self, sweep: &mut Sweep, budget: &mut usize) -> Vec<KvRevision> {
         sweep.step(&mut self.kv, budget)
     }
 
-    /// The whole state as it would be stored: `restore(image()) == self`.
+    /// Returns the whole state in its stored form, such that `restore(image()) == self`.
     pub fn image(&self) -> Image {
         Image {
             meta: self.meta(),
@@ -144,7 +145,8 @@ impl State {
         }
     }
 
-    /// Small things, to be stored with the writes of the same batch.
+    /// Returns the metadata (applied index, revisions, digest), which must be stored atomically with the writes of the
+    /// same batch.
     pub fn meta(&self) -> Meta {
         let mut meta = Meta {
             applied_index: self.applied_index,
@@ -159,10 +161,11 @@ impl State {
         meta
     }
 
-    /// A range read with its permission check.
+    /// Checks the caller's permission and reads a range of keys.
     ///
     /// # Errors
-    /// The decision's, then [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+    /// Returns the errors of `permit_range` first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for
+    /// an unavailable revision, and [`ReadError::Value`] if the store fails.
     pub fn range(
         &self,
         caller: &Caller,
@@ -173,13 +176,13 @@ impl State {
         kv::read_range(&self.kv, range, values)
     }
 
-    /// A transaction that only reads (no put, no deletion, no nested transaction), with its permission check.
+    /// Checks the caller's permission and runs a read-only transaction (no put, no deletion, no nested transaction).
     ///
     /// # Errors
-    /// As [`State::range`].
+    /// Returns the same errors as [`State::range`].
     ///
     /// # Panics
-    /// When the transaction does not only read.
+    /// Panics if the transaction is not read-only.
     pub fn read_txn(
         &self,
         caller: &Caller,
@@ -190,26 +193,27 @@ impl State {
         kv::read_txn(&self.kv, txn, values)
     }
 
-    /// The permission check of [`State::range`] alone.
+    /// Runs only the permission check of [`State::range`].
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
     pub fn permit_range(&self, caller: &Caller, range: &Range) -> Result<(), ApplyError> {
         self.auth.access(caller)?.read(&range.range)
     }
 
-    /// The permission check of [`State::read_txn`] alone.
+    /// Runs only the permission check of [`State::read_txn`].
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller lacks a permission that the
+    /// transaction needs.
     pub fn permit_txn(&self, caller: &Caller, txn: &Txn) -> Result<(), ApplyError> {
         self.auth.access(caller)?.txn(txn, &self.kv.leases)
     }
 
-    /// Whether the caller may open a watch of a range.
+    /// Checks that the caller may create a watch on `range`.
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
     pub fn permit_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
         let access = self.auth.access(caller)?;
         if planted(Bug::WatchRangeRewritten) && *range.range_end == *b"\0" {
@@ -218,19 +222,21 @@ impl State {
         access.read(range)
     }
 
-    /// Whether the caller may keep a watch that it was once allowed to open.
+    /// Checks that the caller may keep a watch that is already open.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`] for nobody, [`ApplyError::InvalidAuthToken`] if the user's epoch has moved since,
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's epoch
+    /// has changed since the watch was opened, and [`ApplyError::PermissionDenied`] if the caller may no longer read
+    /// the range.
     pub fn permit_open_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
         self.auth.lasting_access(caller)?.read(range)
     }
 
-    /// Whether the caller, who has put `key` into `queue`, may still wait there for its turn.
+    /// Checks that a caller may keep waiting for a lock or election. The caller must be able to read the range `queue`
+    /// and to write its own `key` in it.
     ///
     /// # Errors
-    /// As [`State::permit_open_watch`].
+    /// Returns the same errors as [`State::permit_open_watch`].
     pub fn permit_waiting(
         &self,
         caller: &Caller,
@@ -245,18 +251,21 @@ impl State {
         access.write(&RawRange::single(key))
     }
 
-    /// The caller of a request that has lasted for a while, as somebody who asks now.
+    /// Revalidates the caller of a long-running request, and returns a caller that is valid for a new request in this
+    /// state.
     ///
     /// # Errors
-    /// As [`State::permit_open_watch`], but for rights to keys.
+    /// Returns the same errors as [`State::permit_open_watch`], except that key permissions are not checked.
     pub fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
         self.auth.lasting_caller(caller)
     }
 
-    /// A live lease, and the keys attached to it if `keys` asks for them: those only whoever may read all of them is told.
+    /// Returns the lease `id` if it exists. If `keys` is set, also returns the attached keys, which requires permission
+    /// to read all of them.
     ///
     /// # Errors
-    /// As [`State::check_identity`]; with keys, the decision's.
+    /// Returns the errors of [`State::check_identity`]. With `keys`, also fails if the caller may not read an attached
+    /// key.
     pub fn lease(
         &self,
         caller: &Caller,
@@ -273,10 +282,10 @@ impl State {
         }))
     }
 
-    /// The ids of all leases, for whoever may read every key that is attached to any.
+    /// Returns the ids of all leases. The caller needs permission to read every key that is attached to any lease.
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read an attached key.
     pub fn lease_ids(&self, caller: &Caller) -> Result<Vec<i64>, ApplyError> {
         self.check_identity(caller)?;
         let ids: Vec<i64> = self.kv.leases.records().into_keys().collect();
@@ -286,27 +295,27 @@ impl State {
         Ok(ids)
     }
 
-    /// What every member understands.
+    /// Returns the cluster version: the version of Gatehouse that all members support.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// What the v2 API keeps.
+    /// Returns the state of the v2 API.
     pub fn v2(&self) -> &V2 {
         &self.v2
     }
 
-    /// How many keys there are.
+    /// Returns the number of live keys.
     pub fn key_count(&self) -> usize {
         self.kv.key_count()
     }
 
-    /// Every live lease, for whoever keeps time.
+    /// Returns all live leases by id, without a permission check. Used to track lease expiry.
     pub fn leases(&self) -> BTreeMap<i64, LeaseRecord> {
         self.kv.leases.records()
     }
 
-    /// Who belongs to the cluster, by id.
+    /// Returns the current members of the cluster with their ids.
     pub fn members(&self) -> impl Iterator<Item = (u64, &MemberRecord)> {
         self.members.present()
     }
@@ -316,18 +325,18 @@ impl State {
         self.members.is_removed(id)
     }
 
-    /// Every alarm that sounds, with the id that it is about: a member's, or any other.
+    /// Returns all active alarms, each with the member id it was raised for. The id need not belong to a member.
     pub fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         self.members.alarms()
     }
 
-    /// A member of the cluster.
+    /// Returns the current member with this id, if there is one.
     pub fn member(&self, id: u64) -> Option<&MemberRecord> {
         self.members.get(id)
     }
 
-    /// Whether the caller may do `may` to every key attached to a lease. Without keys there is nothing to refuse, whatever
-    /// the caller's auth revision; nor for `root` (`server/etcdserver/v3_server.go`).
+    /// Runs the permission check `may` on every key attached to lease `id`. The check passes for `root` and for a lease
+    /// without keys, even if the caller's auth revision is stale (`server/etcdserver/v3_server.go`).
     fn permit_attached(
         &self,
         caller: &Caller,
@@ -342,43 +351,45 @@ impl State {
         keys.try_for_each(|key| may(&access, &RawRange::single(key)))
     }
 
-    /// Auth off, or a live credential whose user holds role `root`.
+    /// Checks that the caller has a valid credential and the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::UserNotFound`],
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::PermissionDenied`] if the user
+    /// lacks the role.
     pub fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.auth.check_admin(caller)
     }
 
-    /// Auth off, or a live credential.
+    /// Checks that the caller has a valid credential. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub fn check_identity(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.auth.check_identity(caller)
     }
 
-    /// The roles of a user, for an admin or the user itself.
+    /// Returns the roles of `user`. The caller must be an admin or that user.
     ///
     /// # Errors
-    /// As [`State::check_admin`], then [`ApplyError::UserNotFound`].
+    /// Returns the errors of [`State::check_admin`] first, then [`ApplyError::UserNotFound`].
     pub fn user_get(&self, caller: &Caller, user: &UserName) -> Result<Vec<RoleName>, ApplyError> {
         self.auth.user_get(caller, user)
     }
 
-    /// Every user's name, for an admin.
+    /// Returns the names of all users. The caller must be an admin.
     ///
     /// # Errors
-    /// As [`State::check_admin`].
+    /// Returns the errors of [`State::check_admin`].
     pub fn user_list(&self, caller: &Caller) -> Result<Vec<UserName>, ApplyError> {
         self.auth.user_list(caller)
     }
 
-    /// A role's permissions, for an admin or a holder.
+    /// Returns the permissions of `role`. The caller must be an admin or hold the role.
     ///
     /// # Errors
-    /// As [`State::check_admin`], then [`ApplyError::RoleNotFound`].
+    /// Returns the errors of [`State::check_admin`] first, then [`ApplyError::RoleNotFound`].
     pub fn role_get(
         &self,
         caller: &Caller,
@@ -387,41 +398,42 @@ impl State {
         self.auth.role_get(caller, role)
     }
 
-    /// Every role's name, for an admin.
+    /// Returns the names of all roles. The caller must be an admin.
     ///
     /// # Errors
-    /// As [`State::check_admin`].
+    /// Returns the errors of [`State::check_admin`].
     pub fn role_list(&self, caller: &Caller) -> Result<Vec<RoleName>, ApplyError> {
         self.auth.role_list(caller)
     }
 
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled()
     }
 
-    /// Whether `caller` may do everything, or will be refused for what it is.
+    /// Whether the outcome for `caller` is independent of key permissions: it has full access, or its credential is
+    /// missing or invalid.
     pub(crate) fn is_unrestricted(&self, caller: &Caller) -> bool {
         self.auth.is_unrestricted(caller).unwrap_or(true)
     }
 
-    /// Etcd's auth revision.
+    /// Returns the current auth revision.
     pub fn auth_revision(&self) -> u64 {
         self.auth.revision()
     }
 
-    /// What a login needs; `None` for an unknown user.
+    /// Returns the password hash and epoch needed to check a login, or `None` for an unknown user.
     pub fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.auth.login_record(user)
     }
 
-    /// A live token.
+    /// Returns the record of a simple token, if the token is live.
     pub fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.auth.token(key)
     }
 
-    /// The tokens whose last report of use, or login, stands at `index` of the log or before it, each with the number of
-    /// uses reported; those that were reported longest ago come first.
+    /// Returns the simple tokens that were last refreshed (or issued) at or before log index `index`, least recently
+    /// refreshed first. Each comes with its refresh count.
     pub fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -429,15 +441,17 @@ impl State {
         self.auth.tokens_refreshed_until(index)
     }
 
-    /// Hash over users, roles, tokens, flag and revisions. Linear in what it hashes.
+    /// Returns a hash of the auth store: users, roles, tokens, the enabled flag and revisions. Takes time linear in the
+    /// size of the auth store.
     pub fn auth_hash(&self) -> u64 {
         self.auth.hash(&self.meta())
     }
 
-    /// Hash over every version of every key up to `revision` (0: the newest), values included.
+    /// Returns a hash of all versions of all keys, including values, up to `revision` (0 means the latest).
     ///
     /// # Errors
-    /// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+    /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+    /// [`ReadError::Value`] if the store fails.
     pub fn kv_hash(&self, revision: i64, values: &dyn Values) -> Result<u32, ReadError> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());

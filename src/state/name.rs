@@ -9,7 +9,7 @@ macro_rules! name {
         pub struct $name(pub String);
 
         impl $name {
-            /// The name's text.
+            /// Returns the name as a string slice.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -44,5 +44,6 @@ name! {
     RoleName
 }
 
-/// The name that is protected while auth is on, of the user as of the role (etcd's `server/auth/store.go`).
+/// Name of the root user and of the root role. Both are protected while auth is enabled (etcd's
+/// `server/auth/store.go`).
 pub const ROOT: &str = "root";

@@ -1,4 +1,4 @@
-//! What applying an entry gives: a result for the caller, writes for the store, events for watchers.
+//! The output of applying an entry: a result for the caller, writes for the store and events for watchers.
 
 use super::command::{LeaseGrant, Permission, TokenKey};
 use super::name::{RoleName, UserName};
@@ -7,89 +7,89 @@ use super::v2;
 use super::version::Version;
 use bytes::Bytes;
 
-/// Everything that one applied entry did.
+/// The result, store writes and watch events of one applied entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Applied {
     /// The entry's log index.
     pub index: u64,
     /// Key-value revision after the entry, for the response header.
     pub revision: i64,
-    /// The answer. A refusal is a result, not a failure to apply.
+    /// Result for the caller. An error means that the request was rejected; the entry still counts as applied.
     pub result: Result<Response, ApplyError>,
-    /// What the store must write, in order.
+    /// Changes that the store must persist, in order.
     pub writes: Vec<Write>,
-    /// What watchers see, in order; auth changes stand among the key events at their position.
+    /// Events for watchers, in order. Auth changes appear at their position among the key events.
     pub events: Vec<Event>,
 }
 
-/// The answer to an accepted request.
+/// The response to a request that was applied successfully.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// To [`super::command::Put`]: the previous pair, if asked for and present.
+    /// Response to [`super::command::Put`]: the previous pair, if it was requested and exists.
     Put(Option<KeyValue>),
-    /// To [`super::command::DeleteRange`].
+    /// Response to [`super::command::DeleteRange`].
     DeleteRange(Deleted),
-    /// To [`super::command::Txn`].
+    /// Response to [`super::command::Txn`].
     Txn(TxnResponse),
-    /// To a login: the key under which the token is now known.
+    /// Response to a login with a simple token: the key of the new token.
     Authenticated(TokenKey),
-    /// The user's epoch moved since the password was compared: nothing was issued, compare again.
+    /// The user's epoch changed after the password was compared. No token was issued, and the login must be retried.
     AuthenticateAgain,
-    /// To everything else.
+    /// Response to any request that returns no data.
     Done,
-    /// To a login whose token will be signed: the auth revision that it may claim.
+    /// Response to a login with a JWT: the auth revision to put into the token's claims.
     Admitted(u64),
-    /// To whatever concerns the members: who they are after it, by id.
+    /// Response to a membership or alarm change: the members after the change, with their ids.
     Members(Vec<(u64, MemberRecord)>),
-    /// To a new lease.
+    /// Response to a lease grant: the id and TTL of the new lease.
     LeaseGranted(LeaseGrant),
-    /// To a renewal: the lease's full time, seconds; `None` if there is no such lease.
+    /// Response to a lease renewal: the full TTL in seconds, or `None` if the lease does not exist.
     LeaseRenewed(Option<i64>),
-    /// To whatever concerns the v2 API, refusals too: they have texts of their own.
+    /// Response to a v2 command. It includes v2 errors, which have their own codes and texts.
     V2(Result<v2::Done, v2::Refusal>),
-    /// To what was said of the members' versions: the cluster's after it.
+    /// Response to a cluster version change: the cluster version after the entry.
     ClusterVersion(Version),
 }
 
-/// What a deletion removed.
+/// Result of deleting a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Deleted {
-    /// How many keys.
+    /// Number of deleted keys.
     pub deleted: i64,
-    /// Which, if asked for.
+    /// The deleted key-value pairs, if they were requested.
     pub prev_kvs: Vec<KeyValue>,
 }
 
-/// What a range read found.
+/// Result of a range read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// The pairs, sorted and limited as asked.
+    /// The key-value pairs, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit cut the answer.
+    /// Whether the limit cut off further pairs.
     pub more: bool,
-    /// Keys in the range, whatever the limit.
+    /// Total number of keys in the range, regardless of the limit.
     pub count: i64,
 }
 
-/// What a transaction did.
+/// Result of a transaction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TxnResponse {
-    /// Which branch ran.
+    /// Whether all comparisons held, so that the success branch ran.
     pub succeeded: bool,
-    /// One answer for each operation of the branch.
+    /// One response for each operation of the branch that ran.
     pub responses: Vec<TxnOpResponse>,
 }
 
-/// The answer to one operation of a transaction.
+/// The response to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnOpResponse {
-    /// To a read.
+    /// Result of a range read.
     Range(Found),
-    /// To a write.
+    /// Result of a put: the previous pair, if it was requested and exists.
     Put(Option<KeyValue>),
-    /// To a deletion.
+    /// Result of a deletion.
     DeleteRange(Deleted),
-    /// To a nested transaction.
+    /// Result of a nested transaction.
     Txn(TxnResponse),
 }
 
@@ -98,152 +98,152 @@ pub enum TxnOpResponse {
 pub struct KeyValue {
     /// The key.
     pub key: Bytes,
-    /// The value; empty if values were left out.
+    /// The value; empty if the request asked for keys only.
     pub value: Bytes,
     /// Revision of the put that created the key.
     pub create_revision: i64,
     /// Revision of the last put.
     pub mod_revision: i64,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     pub version: i64,
     /// Attached lease, 0 for none.
     pub lease: i64,
 }
 
-/// One change of what the store holds. The store applies them in order, in the transaction that also holds the
-/// applied index.
+/// One change to the store. The store applies changes in order, in the same transaction that records the applied index.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Write {
-    /// A new version of a key, or its tombstone.
+    /// Writes a new version of a key, or a tombstone.
     Kv(KvRevision, KvRecord),
-    /// A version of a key that a compaction takes away.
+    /// Deletes a version of a key that was compacted.
     KvGone(KvRevision),
-    /// A user, or its removal.
+    /// Writes a user, or deletes it (`None`).
     User(UserName, Option<UserRecord>),
-    /// A row of a role's permissions, or its removal: small roles have one, of their own name.
+    /// Writes a row of a role's permissions, or deletes it (`None`). A small role has a single row, named after the
+    /// role.
     Role(RoleName, Option<Vec<Permission>>),
-    /// A token, or its removal.
+    /// Writes a simple token, or deletes it (`None`).
     Token(TokenKey, Option<TokenRecord>),
-    /// A lease, or its removal.
+    /// Writes a lease, or deletes it (`None`).
     Lease(i64, Option<LeaseRecord>),
-    /// A member, also when it has been removed.
+    /// Writes a member record. Removed members keep a record too.
     Member(u64, MemberRecord),
-    /// Something of the v2 API.
+    /// Writes or deletes a row of the v2 state.
     V2(v2::Row),
 }
 
-/// One thing that a watcher may have to know.
+/// A change that watchers may need to see.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// A key was written.
     Put(KeyValue),
     /// A key was deleted, at this revision.
     Delete(Bytes, i64),
-    /// Something about auth changed; the state after the change is the one to check open watches against.
+    /// The auth store changed. Open watches must be rechecked against the state after the change.
     AuthChanged,
 }
 
-/// Why an entry was refused, or a read. One variant for each reason that a caller can act on; `api/grpc/status.rs` gives
-/// each etcd's code and text.
+/// Reason why an entry or a read was rejected. There is one variant for each reason that a caller can act on.
+/// `api/grpc/status.rs` maps each to etcd's code and text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// No identity, or an empty name.
+    /// The caller is anonymous, or a user name is empty.
     #[error("user name is empty")]
     UserEmpty,
-    /// The credential has died since the request was resolved.
+    /// The credential has become invalid since the caller was resolved.
     #[error("invalid auth token")]
     InvalidAuthToken,
     /// An auth change was applied since the caller was resolved.
     #[error("revision of auth store is old")]
     AuthOldRevision,
-    /// The caller lacks the right.
+    /// The caller lacks a required permission.
     #[error("permission denied")]
     PermissionDenied,
-    /// AuthEnable without a user `root`.
+    /// AuthEnable was called, but the user `root` does not exist.
     #[error("root user does not exist")]
     RootUserNotExist,
-    /// AuthEnable while `root` lacks the role.
+    /// AuthEnable was called, but the user `root` lacks the role `root`.
     #[error("root user does not have root role")]
     RootRoleNotExist,
-    /// UserAdd of a known name.
+    /// UserAdd named a user that already exists.
     #[error("user name already exists")]
     UserAlreadyExist,
-    /// No such user.
+    /// The user does not exist.
     #[error("user name not found")]
     UserNotFound,
-    /// RoleAdd of a known name.
+    /// RoleAdd named a role that already exists.
     #[error("role name already exists")]
     RoleAlreadyExist,
-    /// No such role.
+    /// The role does not exist.
     #[error("role name not found")]
     RoleNotFound,
-    /// RoleAdd of an empty name.
+    /// RoleAdd was called with an empty name.
     #[error("role name is empty")]
     RoleEmpty,
-    /// Unknown user or wrong password, indistinguishably.
+    /// The user is unknown or the password is wrong. The two cases are deliberately indistinguishable.
     #[error("authentication failed, invalid user ID or password")]
     AuthFailed,
-    /// Login of a user that has no password.
+    /// A user without a password tried to log in.
     #[error("authentication failed, password was given for no password user")]
     NoPasswordUser,
-    /// Login while auth is off.
+    /// A login was attempted while auth is disabled.
     #[error("authentication is not enabled")]
     AuthNotEnabled,
-    /// Login while as many tokens live as there may be.
+    /// A login would exceed the limit on the total number of simple tokens.
     #[error("too many requests")]
     TooManyTokens,
-    /// A protected name, or a range that holds no key.
+    /// The request would remove the protected `root` user or role, or grant a permission on an empty range.
     #[error("invalid auth management")]
     InvalidAuthMgmt,
-    /// RoleGrantPermission without a permission.
+    /// RoleGrantPermission was called without a permission.
     #[error("permission not given")]
     PermissionNotGiven,
-    /// UserRevokeRole of a role that the user does not hold.
+    /// UserRevokeRole named a role that the user does not hold.
     #[error("role is not granted to the user")]
     RoleNotGranted,
-    /// RoleRevokePermission of a permission that the role does not hold.
+    /// RoleRevokePermission named a permission that the role does not have.
     #[error("permission is not granted to the role")]
     PermissionNotGranted,
-    /// `ignore_value` or `ignore_lease` on a key that does not exist.
+    /// A put used `ignore_value` or `ignore_lease` on a key that does not exist.
     #[error("key not found")]
     KeyNotFound,
-    /// A lease that does not exist.
+    /// The lease does not exist.
     #[error("requested lease not found")]
     LeaseNotFound,
-    /// LeaseGrant of a known id.
+    /// LeaseGrant used an id that already exists.
     #[error("lease already exists")]
     LeaseExists,
-    /// LeaseGrant for longer than etcd grants.
+    /// LeaseGrant requested a TTL above etcd's maximum.
     #[error("too large lease TTL")]
     LeaseTtlTooLarge,
-    /// A member that does not exist, or does no more.
+    /// The member does not exist or has been removed.
     #[error("member not found")]
     MemberNotFound,
-    /// MemberAdd of a known id.
+    /// MemberAdd used the id of a current or removed member.
     #[error("member ID already exist")]
     MemberExists,
-    /// A peer URL that another member has.
+    /// Another member already uses the peer URL.
     #[error("Peer URLs already exists")]
     PeerUrlExists,
-    /// MemberPromote of a voter.
+    /// MemberPromote named a member that is already a voter.
     #[error("can only promote a learner member")]
     NotALearner,
-    /// MemberAdd of one learner too many.
+    /// MemberAdd would exceed the maximum number of learners.
     #[error("too many learner members in cluster")]
     TooManyLearners,
-    /// After the change, those that have started would be no majority.
+    /// After the membership change, the started voters would not form a quorum.
     #[error("re-configuration failed due to not enough started members")]
     NotEnoughStarted,
-    /// A member's store has grown as far as it may.
+    /// A member's store has reached its size quota.
     #[error("mvcc: database space exceeded")]
     NoSpace,
-    /// A member's data is not that of the others.
+    /// A member's data differs from that of the other members.
     #[error("corrupt cluster")]
     Corrupt,
-    /// A read at a revision that has been compacted away.
+    /// The requested revision has been compacted.
     #[error("required revision has been compacted")]
     Compacted,
-    /// A read at a revision that does not exist yet.
+    /// The requested revision does not exist yet.
     #[error("required revision is a future revision")]
     FutureRevision,
 }

@@ -1,8 +1,8 @@
-//! What the state knows of passwords.
+//! The password hash type. The state machine never sees plaintext passwords.
 
 use bytes::Bytes;
 
-/// A bcrypt string. Never shown: its `Debug` form is a placeholder.
+/// A bcrypt hash in its string form. The `Debug` output is redacted.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PasswordHash(pub Bytes);
 

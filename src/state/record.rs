@@ -1,4 +1,4 @@
-//! Records as the store holds them, and the whole of them: [`Image`].
+//! The record types that the store persists, and [`Image`], the complete stored state.
 
 use super::command::{Alarm, Permission, TokenKey};
 use super::name::{RoleName, UserName};
@@ -8,12 +8,12 @@ use super::version::Version;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A position in the key-value history: the revision, and the number of the change within it.
+/// A position in the key-value history: a revision and the number of a change within that revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KvRevision {
-    /// The transaction's revision.
+    /// Revision of the transaction.
     pub main: i64,
-    /// 0 for its first change.
+    /// Number of the change within the transaction, starting at 0.
     pub sub: i64,
 }
 
@@ -26,22 +26,22 @@ pub struct KvRecord {
     pub value: Bytes,
     /// Revision of the put that created the key.
     pub create_revision: i64,
-    /// Puts since creation; 0 for a tombstone.
+    /// Number of puts since the key was created; 0 for a tombstone.
     pub version: i64,
     /// Attached lease, 0 for none.
     pub lease: i64,
-    /// Whether this version says that the key is gone.
+    /// Whether this version marks the key as deleted.
     pub tombstone: bool,
 }
 
-/// A user.
+/// The stored record of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserRecord {
-    /// What the password is compared with; empty: the user cannot log in by password.
+    /// Hash of the user's password. If it is empty, the user cannot log in with a password.
     pub password: PasswordHash,
-    /// Whether the user can be named by certificates only.
+    /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
-    /// Roles held, in order.
+    /// The user's roles, sorted by name.
     pub roles: BTreeSet<RoleName>,
     /// Auth revision after the user's creation.
     pub created_revision: u64,
@@ -49,48 +49,49 @@ pub struct UserRecord {
     pub password_revision: u64,
 }
 
-/// A live simple token.
+/// The stored record of a live simple token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRecord {
-    /// Whom it names.
+    /// The user that the token was issued to.
     pub user: UserName,
-    /// The user's epoch at issue.
+    /// The user's epoch when the token was issued.
     pub epoch: u64,
-    /// Uses reported through the log so far.
+    /// Number of times the token has been refreshed through the log.
     pub refresh_count: u64,
-    /// Log index of the last report, or of the login.
+    /// Log index of the last refresh, or of the login if there was none.
     pub refresh_index: u64,
 }
 
-/// A live lease.
+/// The stored record of a live lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaseRecord {
-    /// How long it lives without renewal, seconds.
+    /// Time to live in seconds.
     pub ttl: i64,
-    /// Seconds that were left at the last checkpoint since the last renewal; 0 if there was none.
+    /// Remaining seconds at the last checkpoint, or 0 if there has been no checkpoint since the last renewal.
     pub remaining_ttl: i64,
     /// Log index of the last renewal, or of the grant.
     pub renewed_index: u64,
 }
 
-/// A member of the cluster, or one that was removed: its id is never used again. Somebody else who only has alarms counts as
-/// removed.
+/// The stored record of a current or removed member. The id of a removed member is never reused. An id that has alarms
+/// but was never a member is recorded as removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberRecord {
-    /// Its name; empty until it has started.
+    /// Name of the member; empty until the member has started.
     pub name: String,
-    /// Where other members reach it.
+    /// URLs at which other members reach this member.
     pub peer_urls: Vec<String>,
-    /// Where clients reach it, as it says itself.
+    /// Client URLs that the member has published.
     pub client_urls: Vec<String>,
-    /// What it is to the others.
+    /// Whether the member is a voter, a learner or removed.
     pub role: MemberRole,
-    /// What is wrong with it.
+    /// Active alarms of the member.
     pub alarms: BTreeSet<Alarm>,
 }
 
 impl MemberRecord {
-    /// Whether both can be the same member: it may have changed its name, or have moved, but not both at once.
+    /// Whether two records have the same name or share a peer URL, and so may describe the same member. A member may
+    /// change its name or its URLs, but not both at once.
     pub fn shares_name_or_url(&self, other: &MemberRecord) -> bool {
         (!self.name.is_empty() && self.name == other.name)
             || self
@@ -99,7 +100,7 @@ impl MemberRecord {
                 .any(|url| other.peer_urls.contains(url))
     }
 
-    /// A voter of which nothing else is known.
+    /// Placeholder record for a voter whose name and URLs are unknown.
     pub const UNKNOWN: MemberRecord = MemberRecord {
         name: String::new(),
         peer_urls: Vec::new(),
@@ -109,56 +110,59 @@ impl MemberRecord {
     };
 }
 
-/// What a member is to the others.
+/// A member's role in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemberRole {
-    /// Counts in every majority.
+    /// A voting member, which counts towards the quorum.
     #[default]
     Voter,
-    /// Gets the log and counts nowhere.
+    /// A member that receives the log but does not vote.
     Learner,
-    /// Belongs to the cluster no more.
+    /// A former member that has been removed from the cluster.
     Removed,
 }
 
-/// What is small and changes with every entry.
+/// Fixed-size metadata of the state, which changes with every entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// Last applied log index.
     pub applied_index: u64,
-    /// Its term.
+    /// Term of the last applied entry.
     pub applied_term: u64,
-    /// Newest key-value revision; 1 for an empty store.
+    /// Latest key-value revision; 1 for an empty store.
     pub kv_revision: i64,
-    /// Revisions below this one are gone; -1 as long as nothing was compacted, as in etcd.
+    /// Revisions below this one have been compacted. It is -1 before the first compaction, as in etcd.
     pub compact_revision: i64,
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub auth_enabled: bool,
-    /// Etcd's auth revision; 1 for a new store.
+    /// The auth revision that clients see, as in etcd; 1 for a new store.
     pub auth_revision: u64,
-    /// Counts every auth change, enables included. Never leaves the cluster.
+    /// Counter of auth changes. Unlike the auth revision, it also counts AuthEnable and is never shown to clients.
     pub generation: u64,
-    /// Lower bound of every user's epoch: auth revision after the last AuthDisable, or the restore floor.
+    /// Lower bound of every user's epoch: the auth revision after the last AuthDisable or the last restore from a
+    /// backup.
     pub epoch_floor: u64,
-    /// Running hash over every applied entry and its outcome; equal on all members at equal index.
+    /// Running hash over every applied entry and its outcome. It is equal on all members at the same index.
     pub digest: u64,
-    /// What every member understands.
+    /// The cluster version: the version of Gatehouse that all members support.
     pub version: Version,
 }
 
 impl Meta {
-    /// What auth revisions and epochs rise by when a backup is restored: more than any cluster changes them after a backup.
+    /// Amount added to the auth revision and the epochs when a backup is restored. It exceeds any realistic number of
+    /// auth changes made after the backup.
     const RESTORED_BY: u64 = 1 << 32;
 
-    /// As the beginning of a cluster that is made from a backup. Nothing that was issued after the backup may come alive again,
-    /// and neither may anything from before it: what it has lost of the changes since, nobody knows.
+    /// Returns the initial metadata of a cluster that is restored from a backup. All credentials are invalidated: those
+    /// issued after the backup must not become valid again, and older ones may have been revoked by changes that the
+    /// backup lacks.
     pub(crate) fn restored(self) -> Meta {
         let auth_revision = self.auth_revision.saturating_add(Meta::RESTORED_BY);
         Meta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
-            // The members of the new cluster find out theirs.
+            // The members of the new cluster determine the cluster version again.
             version: Version::OLDEST,
             ..self
         }
@@ -182,23 +186,24 @@ impl Default for Meta {
     }
 }
 
-/// The whole replicated state as it is stored, without values. `State::restore` builds everything else from it.
+/// The whole replicated state in its stored form, without the values of keys. `State::restore` derives everything else
+/// from it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// Small things.
+    /// Applied index, revisions and other metadata.
     pub meta: Meta,
     /// Users by name.
     pub users: BTreeMap<UserName, UserRecord>,
-    /// Rows of the roles' permissions: small roles have one, of their own name.
+    /// Permissions of the roles, by row name. A small role has a single row, named after the role.
     pub roles: BTreeMap<RoleName, Vec<Permission>>,
-    /// Live tokens.
+    /// Live simple tokens.
     pub tokens: BTreeMap<TokenKey, TokenRecord>,
     /// Live leases by id.
     pub leases: BTreeMap<i64, LeaseRecord>,
-    /// Members by id, and who has been one.
+    /// Current and removed members by id.
     pub members: BTreeMap<u64, MemberRecord>,
     /// Every version of every key since the last compaction; values are left empty.
     pub history: BTreeMap<KvRevision, KvRecord>,
-    /// What the v2 API keeps, values included.
+    /// State of the v2 API, including values.
     pub v2: v2::Image,
 }

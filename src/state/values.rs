@@ -1,32 +1,33 @@
-//! Where the state machine reads the values that it does not hold, and why a read can fail.
+//! The interface through which the state machine reads values, which it does not keep in memory, and the errors of such
+//! reads.
 
 use super::outcome::ApplyError;
 use super::record::KvRevision;
 use bytes::Bytes;
 
-/// Where values are read from: the store, through the batch that is being applied.
+/// Source of the values of keys: the store, including the writes of the batch that is being applied.
 pub trait Values {
-    /// The value written at `at`.
+    /// Returns the value that was written at revision `at`.
     ///
     /// # Errors
-    /// The store failed or lacks the record; the member must stop.
+    /// Returns an error if the store fails or lacks the record. The member must then stop.
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError>;
 }
 
-/// A value that should be there could not be read.
+/// Error returned when a value that should be in the store cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("value of revision {}.{} cannot be read: {cause}", at.main, at.sub)]
 pub struct ValueError {
-    /// Which value.
+    /// Revision of the value.
     pub at: KvRevision,
-    /// What the store said.
+    /// Error message from the store.
     pub cause: String,
 }
 
-/// Why a read gave nothing.
+/// Reason why a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// The caller was refused.
+    /// The request was rejected, for example for lack of permission.
     #[error(transparent)]
     Refused(#[from] ApplyError),
     /// The store failed.

@@ -1,10 +1,9 @@
-//! How many transactions have become durable, said outside of the store: so that a member notices when its store has
-//! gone back in time, be it that its newest commit has rotted and redb fell back to the one before, or that somebody
-//! put an older copy of the file there.
+//! The commit counter: the number of durable transactions, recorded outside the store. It lets a member detect that its
+//! store has rolled back, either because the latest commit is corrupt and redb fell back to the previous one, or
+//! because an operator restored an older copy of the file.
 //!
-//! The register beside the store holds the number of a transaction, written once that is durable. So it never runs ahead
-//! of what the store must have; and it is behind by no more than what was committed during the sync of its last two
-//! contents.
+//! A transaction's number is written to the register next to the store only once the transaction is durable. The
+//! counter therefore never runs ahead of the store. It lags by at most the commits made during its last two syncs.
 
 use super::{Loaded, StorageError};
 use crate::platform::REPLACE;
@@ -12,49 +11,49 @@ use crate::platform::{REGISTER_BYTES, Register, Slot};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What a slot begins with.
+/// Magic bytes at the start of a counter slot.
 const MAGIC: [u8; 8] = *b"GHCOMMIT";
 
-/// Format of a slot.
+/// Format version of a counter slot.
 const FORMAT: u32 = 1;
 
-/// Where a slot's checksum stands: behind magic, format, store id and number.
+/// Offset of the checksum in a slot, after the magic, format, store id and commit number.
 const CHECKSUM_AT: usize = 28;
 
-/// The open counter.
+/// Records the number of the latest durable commit outside the store, to detect a rollback.
 #[derive(Debug)]
 pub(crate) struct Commits {
     register: Register,
     store_id: u64,
 }
 
-/// What a slot says.
+/// The decoded contents of one counter slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Note {
     store_id: u64,
     number: u64,
 }
 
-/// What is known of the commits that were made.
+/// The result of reading the commit counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Noted {
-    /// There is no register.
+    /// The counter file does not exist.
     Nothing,
     Note(Note),
-    /// Neither slot is whole.
+    /// No slot is intact.
     Damaged,
-    /// By a later version.
+    /// A slot has this format version, which is newer than the supported one.
     Newer(u32),
 }
 
 impl Commits {
-    /// Compares the store with what the register knows of it, and brings the register up to date. To be called when what
-    /// opening the store wrote is durable, and before a new store gets its name.
+    /// Checks the store against the counter, then updates the counter. Call this after the writes made while opening
+    /// the store are durable, and before a new store gets its final name.
     ///
     /// # Errors
-    /// [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
-    /// [`StorageError::ForeignCounter`], [`StorageError::NewerFormat`]: the member must not serve.
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
+    /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
+    /// and [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(register: Register, loaded: &Loaded) -> Result<Commits, StorageError> {
         let noted = noted(register.read().map_err(redb::Error::Io)?);
         check(noted, loaded)?;
@@ -67,10 +66,10 @@ impl Commits {
         Ok(commits)
     }
 
-    /// Takes note that transaction `number` is durable, without waiting for the disk.
+    /// Records that transaction `number` is durable. The counter is synced in the background.
     ///
     /// # Errors
-    /// This note, or an earlier one, could not be made durable.
+    /// Returns an error if this write or the sync of an earlier one failed.
     pub(crate) fn note(&self, number: u64) -> io::Result<()> {
         self.register.set(self.encode(number))
     }
@@ -115,7 +114,7 @@ fn decode(slot: &Slot) -> Noted {
     })
 }
 
-/// The newer of two notes. A torn or rotten slot leaves the other.
+/// Decodes both slots and returns the one with the higher commit number. A torn or corrupt slot is ignored.
 fn noted(slots: Option<[Slot; 2]>) -> Noted {
     let Some([first, second]) = slots else {
         return Noted::Nothing;
@@ -141,7 +140,7 @@ fn check(noted: Noted, loaded: &Loaded) -> Result<(), StorageError> {
         Noted::Nothing if loaded.orphaned => Err(StorageError::corrupt(format!(
             "there is a journal, but the store that it belongs to is gone: restore it, or {REPLACE}"
         ))),
-        // A creation that was cut short may have got as far as its first note; nobody had been promised anything.
+        // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
         Noted::Nothing | Noted::Note(Note { number: 1, .. }) if loaded.created => Ok(()),
         Noted::Note(Note { number, .. }) if loaded.created => {
             Err(StorageError::LostStore { commits: number })

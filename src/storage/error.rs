@@ -1,46 +1,47 @@
-//! Why the store cannot be used.
+//! Error type of the storage layer.
 
 use crate::platform::REPLACE;
 use crate::state::Version;
 use std::io;
 
-/// Why the store could not be opened, read or written.
+/// An error from opening, reading or writing the store.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The store was written by an earlier version, before the first release.
+    /// The store has a format from before the first release.
     #[error(
         "the store has format {found}, which only versions before the first release wrote; this version reads format \
          {known}: {REPLACE}"
     )]
     OlderFormat {
-        /// The store's format.
+        /// Format of the store.
         found: u32,
         /// The format that this version reads.
         known: u32,
     },
-    /// The store was written by a later version.
+    /// The store has a newer format than this version supports.
     #[error("the store has format {found}; this version reads formats up to {known}")]
     NewerFormat {
-        /// The store's format.
+        /// Format of the store.
         found: u32,
         /// The newest format that this version reads.
         known: u32,
     },
-    /// The store was written by a later version, which says so.
+    /// The store has a newer format than this version supports, and records which server version wrote it.
     #[error(
         "the store has format {found}, and version {writer} of the server wrote it; this is version {}, which reads formats up to \
          {known}: install that version, or a later one",
         Version::CURRENT
     )]
     NewerVersion {
-        /// The store's format.
+        /// Format of the store.
         found: u32,
         /// The newest format that this version reads.
         known: u32,
-        /// Who wrote it.
+        /// The server version that wrote the store.
         writer: Version,
     },
-    /// The store is new, and nobody says whose it is to be.
+    /// The store is new and cannot be initialised yet, because the cluster id is unknown or the first-start check has
+    /// not passed.
     #[error("the store is new, and has no owner yet")]
     Unclaimed,
     /// The store belongs to another cluster.
@@ -49,9 +50,9 @@ pub enum StorageError {
          --initial-advertise-peer-urls"
     )]
     ForeignCluster {
-        /// The store's cluster.
+        /// Cluster id recorded in the store.
         found: u64,
-        /// The configured cluster.
+        /// Cluster id from the configuration.
         expected: u64,
     },
     /// The store belongs to another member.
@@ -60,79 +61,79 @@ pub enum StorageError {
          --initial-advertise-peer-urls"
     )]
     ForeignMember {
-        /// The store's member.
+        /// Member id recorded in the store.
         found: u64,
-        /// The configured member.
+        /// Member id from the configuration.
         expected: u64,
     },
-    /// Commits that were durable are not there any more.
+    /// The store lacks commits that the commit counter records as durable.
     #[error(
         "the store has lost {missing} commits: it holds {found}, and {noted} were durable. Its file or its journal is damaged, \
          missing, or an older copy. What this member has promised is gone, so it must not serve with it: restore the newest files, \
          or {REPLACE}"
     )]
     LostCommits {
-        /// Number of the store's newest commit.
+        /// Number of the store's latest commit.
         found: u64,
-        /// Number of the newest commit that was durable.
+        /// Number of the latest durable commit, according to the commit counter.
         noted: u64,
-        /// How many are missing.
+        /// Number of missing commits.
         missing: u64,
     },
-    /// There is no store where one was.
+    /// The store is missing, although the commit counter shows that it existed.
     #[error(
         "the store is gone: {commits} commits of it were durable. What this member has promised is gone with it: restore \
          it, or {REPLACE}"
     )]
     LostStore {
-        /// Number of the newest commit that was durable.
+        /// Number of the latest durable commit, according to the commit counter.
         commits: u64,
     },
-    /// Nothing says whether the store is complete.
+    /// The commit counter is missing or damaged, so the store cannot be checked for lost commits.
     #[error(
         "the file that counts the store's commits is {what}, so nobody knows whether the store has them all: restore it, or \
          {REPLACE}"
     )]
     Uncounted {
-        /// How it is.
+        /// State of the counter file: "missing" or "damaged".
         what: &'static str,
     },
-    /// The journal is not the one that the store was written beside.
+    /// The write-ahead log (journal) does not match the store: it is missing, older, newer or from another store.
     #[error(
         "the journal, member.journal, {how} the store, member.redb: what this member has promised last may be in neither. Restore \
          both files from the same moment, or {REPLACE}"
     )]
     OtherJournal {
-        /// How it relates to the store.
+        /// Phrase that describes the journal relative to the store, such as "is older than".
         how: &'static str,
     },
-    /// The file of large values is not the one that the store was written beside.
+    /// The blob file, which holds large values, is damaged or older than the store.
     #[error(
         "the file of large values, member.blobs, is damaged or older than the store, member.redb: it lacks the last value that was \
          written. Restore both files from the same moment, or {REPLACE}"
     )]
     OtherBlobs,
-    /// The file that counts commits belongs to another store.
+    /// The commit counter file belongs to another store.
     #[error(
         "the file that counts commits is that of store {found:016x}, the store is {expected:016x}: restore both from the \
          same moment, or {REPLACE}"
     )]
     ForeignCounter {
-        /// The store that it counts for.
+        /// Store id recorded in the counter file.
         found: u64,
-        /// The store.
+        /// Id of this store.
         expected: u64,
     },
-    /// The store contradicts itself, or holds what no version wrote.
+    /// The store is inconsistent, or contains data that no version of the server writes.
     #[error("the store is corrupt: {what}; restore it, or {REPLACE}")]
     Corrupt {
-        /// What is wrong.
+        /// Description of the corruption.
         what: String,
     },
-    /// What was to be staged is no row of any table.
+    /// A snapshot row that was to be staged has an invalid key, checksum or encoding.
     #[error("what came with a snapshot is no row of any table")]
     NotARow,
-    /// The disk, or the database on it, failed.
+    /// The disk or redb reported an error.
     #[error("the store failed: {0}")]
     Failed(#[source] Box<redb::Error>),
 }
@@ -147,7 +148,7 @@ impl From<redb::Error> for StorageError {
     fn from(error: redb::Error) -> Self {
         match error {
             redb::Error::Corrupted(what) => StorageError::Corrupt { what },
-            // The disk answered, but not with what a database has.
+            // The read itself succeeded, but the data is not a valid database.
             redb::Error::Io(error) if is_about_content(&error) => {
                 StorageError::corrupt(error.to_string())
             }
@@ -163,7 +164,7 @@ fn is_about_content(error: &io::Error) -> bool {
     )
 }
 
-/// redb has one error type for each kind of call; here they are one.
+/// Converts each of redb's per-operation error types into a `StorageError`.
 macro_rules! from_redb {
     ($($error:ident),*) => {
         $(impl From<redb::$error> for StorageError {

@@ -1,5 +1,5 @@
-//! What keeps a panic inside redb from going further. redb asserts what a damaged page breaks, in reads and in drops as
-//! well as in commits; for a member that is one more way of finding its store corrupt.
+//! Contains panics from redb. A damaged page can trip redb's assertions in reads, commits and drops. The member treats
+//! such a panic as corruption of its store.
 
 use super::StorageError;
 use std::ops::{Deref, DerefMut};
@@ -8,24 +8,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// How the store is; clones share it.
+/// Failure state of the store: whether it is poisoned, and any error that a reader has reported. Clones share the
+/// state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// redb has panicked: what it holds in memory may contradict itself.
+    /// Whether the database must not be used any more, for example because redb panicked and its memory may be
+    /// inconsistent.
     given_up: AtomicBool,
     failure: Mutex<Option<StorageError>>,
     reported: Notify,
 }
 
 impl Health {
-    /// Does `work` on the database. Once that has panicked, nothing is done any more: redb's locks may be poisoned and its
-    /// one write transaction open for ever, and what it would still write is worth nothing.
+    /// Runs `work` on the database and catches a panic. After a panic, all later calls fail: redb's locks may be
+    /// poisoned, its write transaction may stay open forever, and its writes cannot be trusted.
     ///
     /// # Errors
-    /// Those of `work`, and [`StorageError::Corrupt`] for a panic.
+    /// Returns the error of `work`, or [`StorageError::Corrupt`] if it panics or the store is already poisoned.
     pub(super) fn guard<T>(
         &self,
         work: impl FnOnce() -> Result<T, StorageError>,
@@ -42,28 +44,28 @@ impl Health {
         })
     }
 
-    /// From here on nothing is read from the database or written to its file.
+    /// Poisons the store, so that nothing more is read from the database or written to its file.
     pub(super) fn give_up(&self) {
         self.0.given_up.store(true, Ordering::Release);
     }
 
-    /// Whether the database has been given up, as after a panic of redb.
+    /// Returns whether the store is poisoned, for example after a panic in redb.
     pub(super) fn has_given_up(&self) -> bool {
         self.0.given_up.load(Ordering::Acquire)
     }
 
-    /// Says that a reader met `failure`, for whoever can stop the member. The first one counts.
+    /// Reports a reader's `failure` to the task that can stop the member. Only the first failure is kept.
     pub(super) fn report(&self, failure: StorageError) {
         self.failure().get_or_insert(failure);
         self.0.reported.notify_one();
     }
 
-    /// What a reader met since the last call.
+    /// Takes the failure that a reader has reported since the last call.
     pub(super) fn take_failure(&self) -> Option<StorageError> {
         self.failure().take()
     }
 
-    /// Resolves once a reader has met a failure.
+    /// Waits until a reader reports a failure.
     pub(super) async fn failed(&self) {
         self.0.reported.notified().await;
     }
@@ -76,7 +78,7 @@ impl Health {
     }
 }
 
-/// Something of redb's whose drop may panic, and may not.
+/// Wraps a redb value and catches any panic when the value is dropped.
 pub(super) struct Guarded<T>(Option<T>);
 
 impl<T> Guarded<T> {
@@ -84,7 +86,7 @@ impl<T> Guarded<T> {
         Guarded(Some(inner))
     }
 
-    /// Gives it out of the guard.
+    /// Unwraps the value, so that its drop is no longer guarded.
     pub(super) fn into_inner(mut self) -> T {
         self.0.take().expect("nobody else takes it")
     }
@@ -107,7 +109,7 @@ impl<T> DerefMut for Guarded<T> {
 impl<T> Drop for Guarded<T> {
     fn drop(&mut self) {
         let inner = self.0.take();
-        // What it wanted to clean up is found again when the store is opened next.
+        // Any cleanup that the panic skipped is redone when the store is next opened.
         let _ = catch_unwind(AssertUnwindSafe(|| drop(inner)));
     }
 }

@@ -1,4 +1,4 @@
-//! Opening a store: whose it is, and what it says.
+//! Loads a store at startup: checks its owner and format, and reads and validates its contents.
 
 use super::blobs::{BlobRef, split};
 use super::entry::decode_entry_row;
@@ -23,87 +23,90 @@ use redb::{
 };
 use std::collections::BTreeMap;
 
-/// Whose store it is.
+/// The expected owner of a store, and the initial contents for a new one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Identity<'a> {
-    /// The cluster; 0 for a member that joined it, whose store alone knows.
+    /// Cluster id, or 0 for a member that joined an existing cluster and takes the id from its store.
     pub(crate) cluster_id: u64,
-    /// The member.
+    /// Member id.
     pub(crate) member_id: u64,
-    /// Every member that the cluster is created with, by id; used when the store is created, and stored from then on.
+    /// The founding members by id. They are written to a new store; afterwards the stored membership applies.
     pub(crate) members: &'a [(u64, MemberRecord)],
-    /// What the cluster's version is at first, likewise.
+    /// The initial cluster version, written to a new store.
     pub(crate) version: Version,
-    /// Whether a new store may be created: not before others were asked whether this member has run before.
+    /// Whether a new store may be created. This is false until the peers have been asked whether this member has run
+    /// before.
     pub(crate) may_begin: bool,
-    /// What the store is called if it is created now. No two stores may share it.
+    /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
 }
 
-/// What a store says when it is opened.
+/// The state that is read from a store when it is opened.
 #[derive(Debug)]
 pub(crate) struct Loaded {
-    /// Whose it is.
+    /// Id of the cluster that owns the store.
     pub(crate) cluster_id: u64,
-    /// Which member's.
+    /// Id of the member that owns the store.
     pub(crate) member_id: u64,
     /// The replicated state, without values.
     pub(crate) image: Image,
     /// Term, vote and commit index.
     pub(crate) hard_state: HardState,
-    /// Who votes and who learns.
+    /// The voters and learners.
     pub(crate) conf_state: ConfState,
     /// First index of the log.
     pub(crate) first_index: u64,
-    /// Last index of the log; `first_index - 1` if it is empty.
+    /// Last index of the log, or `first_index - 1` if the log is empty.
     pub(crate) last_index: u64,
-    /// Where each term begins in the log, in order. If the log has been truncated, the entry before its first comes
-    /// first, as if its term began there.
+    /// The first index and the term of each term in the log, in order. For a truncated log, the list starts with the
+    /// entry before `first_index`, as if its term began there.
     pub(crate) terms: Vec<(u64, u64)>,
-    /// Bytes of its entries.
+    /// Size of the log's entries.
     pub(crate) log_size: LogSize,
-    /// Which store it is.
+    /// Unique id of the store.
     pub(crate) store_id: u64,
-    /// Number of its newest transaction.
+    /// Number of the latest transaction.
     pub(crate) commit: u64,
-    /// Number of the newest transaction that store and journal still had when they were opened; opening makes one more.
+    /// Number of the latest transaction that the store or its write-ahead log (journal) held before opening, which adds
+    /// one more.
     pub(crate) found: u64,
-    /// Whether a journal was there before the store was.
+    /// Whether the store is new although a used journal already existed.
     pub(crate) orphaned: bool,
-    /// Whether it has been created just now.
+    /// Whether this open created the store.
     pub(crate) created: bool,
-    /// Bytes of all versions of keys.
+    /// Total size in bytes of all key versions.
     pub(super) kept: u64,
 }
 
-/// What tells which journal belongs to a store, and what of it.
+/// The store's commit position. It determines which journal matches the store and which of its records need replaying.
 #[derive(Clone, Copy)]
 pub(super) struct Newest {
     pub(super) store_id: u64,
-    /// Number of the newest transaction; 0 if nothing has been stored yet.
+    /// Number of the latest transaction, or 0 for a new store.
     pub(super) commit: u64,
-    /// Number of the newest one after which the store was synced.
+    /// Number of the latest transaction after which the store was synced.
     pub(super) generation: u64,
-    /// Number of the newest one that the journal must know of; 0 if the store does not say.
+    /// Number of the latest transaction that the journal must have reached, or 0 if the store does not record it.
     pub(super) journaled: u64,
-    /// What the file of large values must have.
+    /// The last blob written before the store was synced. The blob file must contain it, or it is an older copy.
     pub(super) witness: Option<BlobRef>,
 }
 
 impl Newest {
-    /// Whether the store says what the files beside it must have. Versions that do not know of it leave older numbers there.
+    /// Returns whether the store records what its journal and blob file must contain. Older server versions leave
+    /// `journaled` stale.
     fn knows_others(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Whether the journal that knows of transaction `newest` can be the store's. `is_known` says whether it has anything of the
-    /// store's generation.
+    /// Returns whether a journal that has reached transaction `newest` can belong to this store. `is_known` is whether
+    /// the journal has a record or mark of the store's generation.
     pub(super) fn allows(self, is_known: bool, newest: u64) -> bool {
         !self.knows_others() || is_known && newest >= self.journaled
     }
 }
 
-/// How far the store has come.
+/// Checks the store's format and owner, and reads its commit position.
 pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<Newest, StorageError> {
     let store = database.begin_read()?;
     let meta = match store.open_table(META) {
@@ -119,7 +122,7 @@ pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<New
         }
         Err(other) => return Err(other.into()),
     };
-    // Nothing may be put into somebody else's store.
+    // Check the owner first, so that nothing is written to another member's store.
     check_identity(&store, &meta, identity)?;
     let newest = Newest {
         store_id: meta.number(STORE_ID_KEY)?,
@@ -132,7 +135,7 @@ pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<New
     Ok(Newest { witness, ..newest })
 }
 
-/// Index of the last entry of the log.
+/// Returns the index of the last log entry.
 pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     let store = database.begin_read()?;
     match store.open_table(LOG)?.last()? {
@@ -143,8 +146,8 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     }
 }
 
-/// Reads everything, and checks that it fits together. Values and log entries are not kept. Gives the blobs that rows refer to as
-/// well, none of which is read.
+/// Reads the whole store and checks its consistency. Values and log entries are not kept in memory. Also returns the
+/// blobs that rows refer to, without reading them.
 pub(super) fn load(
     database: &Database,
     found: u64,
@@ -185,7 +188,7 @@ pub(super) fn load(
     Ok((loaded, used))
 }
 
-/// What the state says it has applied must be in the log, or before it.
+/// Checks that the applied index and term are consistent with the commit index and the log.
 fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
     let (first, last) = (loaded.first_index, loaded.last_index);
     let commit = loaded.hard_state.commit;
@@ -219,7 +222,8 @@ fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
     }
 }
 
-/// Every revision that has not been compacted has its changes, counted from 0, and there is none beyond the newest.
+/// Checks that every uncompacted revision has its changes, numbered from 0, and that none is above the current
+/// revision.
 fn check_history(image: &Image) -> Result<(), StorageError> {
     let mut revisions = Revisions::after(image.meta.compact_revision);
     let kept = image.history.keys();
@@ -235,25 +239,25 @@ fn check_history(image: &Image) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Revisions that follow one another without a gap.
+/// Checks that a sequence of revisions has no gaps.
 pub(super) struct Revisions {
     expected: KvRevision,
 }
 
 impl Revisions {
-    /// Those above the compacted one.
+    /// Starts a sequence at the first revision above `compacted`.
     pub(super) fn after(compacted: i64) -> Revisions {
-        // Revision 1 is that of the empty store.
+        // Revision 1 is the empty store and has no changes.
         let main = compacted.max(1) + 1;
         Revisions {
             expected: KvRevision { main, sub: 0 },
         }
     }
 
-    /// Takes note of the next change.
+    /// Advances the sequence to the change `at`.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if it leaves one out.
+    /// Returns [`StorageError::Corrupt`] if `at` leaves a gap.
     pub(super) fn follow(&mut self, at: KvRevision) -> Result<(), StorageError> {
         let expected = self.expected;
         let next = KvRevision {
@@ -273,20 +277,22 @@ impl Revisions {
         Ok(())
     }
 
-    /// The newest so far.
+    /// Returns the latest revision seen so far.
     pub(super) fn newest(&self) -> i64 {
         self.expected.main - i64::from(self.expected.sub == 0)
     }
 }
 
-/// Refuses a store of another format, or of somebody else. The ids that flags give are those of a cluster that begins: once it has
-/// grown, or its members have moved, the same member is known by its name or its peer URL.
+/// Rejects a store that has an unsupported format or another owner.
+///
+/// The ids derived from the flags are those of a new cluster, and change when the cluster grows or its members move.
+/// The same member is then recognised by its name or peer URL.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
     identity: &Identity<'_>,
 ) -> Result<(), StorageError> {
-    // The format first: of a newer one, nothing else can be relied upon.
+    // Check the format first, because no other row of a newer format can be relied on.
     let (found, known) = (meta.format()?, FORMAT);
     if found > known {
         return Err(match meta.fixed(VERSION_KEY) {
@@ -325,10 +331,11 @@ fn check_identity(
     Err(StorageError::ForeignMember { found, expected })
 }
 
-/// Where each term begins.
+/// The first log index of each term, as `(index, term)` pairs.
 type Terms = Vec<(u64, u64)>;
 
-/// Finds the log's end and size and where each term begins, so that raft's questions about terms never need the disk.
+/// Scans the log for its last index, its size and the start of each term, so that raft's term lookups never need the
+/// disk.
 fn scan_log(
     store: &ReadTransaction,
     first_index: u64,
@@ -368,7 +375,7 @@ fn scan_log(
     Ok((last_index, terms, size))
 }
 
-/// What staged rows refer to.
+/// Returns the blobs that staged snapshot rows refer to.
 fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     match store.open_table(KV_STAGED) {
         Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
@@ -376,7 +383,7 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     }
 }
 
-/// What the rows of a table refer to. Those that are damaged refer to nothing.
+/// Returns the blobs that the rows of `table` refer to. Damaged rows are skipped.
 pub(super) fn blobs_in<K: RowKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
     sealed_as: SealedTable<K>,
@@ -390,7 +397,8 @@ pub(super) fn blobs_in<K: RowKey>(
     Ok(blobs)
 }
 
-/// The replicated state of a store, and how many bytes its versions of keys take. The blobs among those go into `used`.
+/// Reads the replicated state and the total size in bytes of its key versions. Adds the blobs that they refer to to
+/// `used`.
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
@@ -399,7 +407,7 @@ pub(super) fn stored_image(
     load_image(store, record::decode_meta(&state)?, used)
 }
 
-/// A transaction in which tables can be read.
+/// A read or write transaction from which tables can be opened for reading.
 pub(super) trait Opens {
     fn open<K: redb::Key + 'static>(
         &self,
@@ -425,7 +433,7 @@ impl Opens for WriteTransaction {
     }
 }
 
-/// The replicated state whose small things are `meta`, without its versions of keys.
+/// Reads the replicated state without its key versions, using `meta` as its metadata.
 pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Image, StorageError> {
     let mut image = Image {
         meta,
@@ -455,7 +463,7 @@ pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Im
     Ok(image)
 }
 
-/// The replicated state whose small things are `meta`, and the rest as [`stored_image`].
+/// Reads the replicated state like [`stored_image`], but uses `meta` as its metadata.
 pub(super) fn load_image(
     store: &impl Opens,
     meta: Meta,
@@ -465,7 +473,7 @@ pub(super) fn load_image(
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
         let (main, sub) = (*main, *sub);
-        // Decoded from a borrowed row, key and value are copies of their own: the value's can be given back at once.
+        // Decoding from a borrowed row copies key and value separately, so the value's memory can be freed immediately.
         let (version, blob) = decode_version(row)?;
         let version = KvRecord {
             value: Bytes::new(),
@@ -476,12 +484,12 @@ pub(super) fn load_image(
         versions.push((KvRevision { main, sub }, version));
         Ok(())
     })?;
-    // They are in order, so the map is built without a search for each.
+    // The versions are sorted, so the map is built without a search per version.
     image.history = versions.into_iter().collect();
     Ok((image, kept))
 }
 
-/// Members by id, and who has been one.
+/// Reads the current and removed members, by id.
 pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
     let mut members = BTreeMap::new();
     each_row(store, MEMBERS, |id, row| {
@@ -491,7 +499,7 @@ pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>,
     Ok(members)
 }
 
-/// What the v2 API keeps; nothing where there is no such table.
+/// Reads the data of the v2 API, which is empty if the table does not exist.
 fn v2_image(store: &impl Opens) -> Result<v2::Image, StorageError> {
     let mut image = v2::Image::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
@@ -538,7 +546,7 @@ impl MetaTable {
 
     fn format(&self) -> Result<u32, StorageError> {
         match self.stored(FORMAT_KEY)?.as_slice() {
-            // Before there were checksums.
+            // Format 1 has no row checksums.
             [0, 0, 0, 1] => Ok(1),
             _ => Ok(u32::from_be_bytes(self.fixed(FORMAT_KEY)?)),
         }
@@ -556,7 +564,7 @@ impl MetaTable {
         Ok(u64::from_be_bytes(self.fixed(key)?))
     }
 
-    /// What the file of large values must have.
+    /// Reads the reference to the witness blob, which the blob file must contain.
     fn witness(&self) -> Result<Option<BlobRef>, StorageError> {
         match self.0.get(BLOBS_KEY)? {
             Some(_) => Ok(split(&self.row(BLOBS_KEY)?)?.0),
@@ -564,7 +572,7 @@ impl MetaTable {
         }
     }
 
-    /// 0 if nobody has written it.
+    /// Reads the number stored under `key`, or returns 0 if the row does not exist.
     fn number_if_any(&self, key: &str) -> Result<u64, StorageError> {
         match self.0.get(key)? {
             Some(_) => self.number(key),

@@ -1,28 +1,28 @@
-//! How many bytes the entries of a log take: to within a megabyte, so that a few numbers say it of any log.
+//! Tracks the size of the raft log to within about a megabyte, so that a few samples suffice for any log.
 
 use std::collections::VecDeque;
 
-/// Bytes from one mark to the next.
+/// Minimum number of log bytes between two samples.
 const STEP: u64 = 1 << 20;
 
-/// See the module's description.
+/// Approximate size of the raft log in bytes, tracked with one sample per megabyte.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogSize {
-    /// Of all entries that were ever counted.
+    /// Total bytes of all entries counted so far, including truncated ones.
     total: u64,
-    /// Of those that are gone.
+    /// Bytes of the entries that have been truncated.
     gone: u64,
-    /// Indices, and what the entries up to there took with all before them.
+    /// Pairs of a log index and the value of `total` at that index.
     marks: VecDeque<(u64, u64)>,
 }
 
 impl LogSize {
-    /// Bytes of the entries that are left.
+    /// Returns the approximate size in bytes of the entries in the log.
     pub(crate) fn bytes(&self) -> u64 {
         self.total - self.gone
     }
 
-    /// Takes note of an entry. It takes the place of those from its index on.
+    /// Counts an entry of `bytes` bytes, which replaces any entries from `index` on.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
         while self.marks.pop_back_if(|(mark, _)| *mark >= index).is_some() {
             self.total = self.marked();
@@ -33,19 +33,20 @@ impl LogSize {
         }
     }
 
-    /// What the entries up to the last mark took.
+    /// Returns the value of `total` at the last sample.
     fn marked(&self) -> u64 {
         self.marks.back().map_or(self.gone, |(_, bytes)| *bytes)
     }
 
-    /// Takes note that the entries before `first` are gone.
+    /// Records that the entries before `first` have been truncated.
     pub(crate) fn forget_before(&mut self, first: u64) {
         while let Some((_, bytes)) = self.marks.pop_front_if(|(index, _)| *index < first) {
             self.gone = bytes;
         }
     }
 
-    /// The first entry that stays if at most `bytes` are to stay.
+    /// Returns the first index to keep so that at most `bytes` remain, or 0 if the log is small enough or no sample
+    /// qualifies.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;
@@ -69,7 +70,7 @@ mod tests {
         assert!((81..=84).contains(&first), "{first}");
         size.forget_before(first);
         assert!((8_000_000..=10_000_000).contains(&size.bytes()));
-        // The last ten again, half as long.
+        // Overwrite the last ten entries with entries of half the size.
         (91..=100).for_each(|index| size.add(index, 250_000));
         assert!((6_000_000..=8_000_000).contains(&size.bytes()), "{size:?}");
         assert_eq!(size.first_within(u64::MAX), 0);

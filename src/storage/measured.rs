@@ -1,5 +1,5 @@
-//! A backend that knows how large it is without asking the disk, so that a status call never waits for one; and that writes
-//! nothing any more once redb has given up on what it holds, its last words when it is dropped included.
+//! A redb backend wrapper that caches the file size, so that a status call never waits for the disk. It also rejects
+//! all writes once the store is poisoned, including those that redb makes when it is dropped.
 
 use super::guarded::Health;
 use redb::{BackendError, StorageBackend};
@@ -16,7 +16,7 @@ pub(super) struct Measured<B> {
 }
 
 impl<B: StorageBackend> Measured<B> {
-    /// Wraps `inner`; the second value is its size in bytes, kept up to date.
+    /// Wraps `inner`. Also returns a shared counter that always holds the file size in bytes.
     pub(super) fn new(inner: B, health: Health) -> io::Result<(Self, Arc<AtomicU64>)> {
         let size = Arc::new(AtomicU64::new(inner.len()?));
         Ok((

@@ -1,9 +1,10 @@
-//! The on-disk format: redb tables for the raft log, the replicated state and the values, in one file, so that one
-//! transaction can hold everything that belongs together: new entries, hard state, what the committed entries wrote and
-//! the applied index. A journal beside it holds what must be durable at once, and a third file large values.
+//! The on-disk format. One redb file holds the tables for the raft log, the replicated state and the values, so that a
+//! single transaction can cover new entries, the hard state, the effects of committed entries and the applied index. A
+//! write-ahead log (the journal) holds what must be durable immediately, and a third file (the blob file) holds large
+//! values.
 //!
-//! Nothing here knows raft's rules, time or the network, and nothing waits: whoever commits durably awaits the disk's
-//! barrier before anyone is told.
+//! This module knows nothing of raft's rules, time or the network, and never awaits the disk. After a durable commit,
+//! the caller must await the disk's barrier before it acknowledges anything.
 
 mod blobs;
 mod commits;
@@ -52,30 +53,34 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use transaction::Shared;
 
-/// The open store; clones share it.
+/// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
-    /// The first field, so that it is dropped first.
+    /// Syncs the blob file on drop. It is the first field, so that it is dropped before the database.
     _closing: Arc<Closing>,
-    /// Changes when the store is built anew.
+    /// The open database file. Defragmentation replaces it.
     opened: Arc<Mutex<Arc<Opened>>>,
-    /// For redb's cache.
+    /// Size of redb's cache in bytes.
     cache_bytes: usize,
     shared: Shared,
     health: Health,
 }
 
 impl Storage {
-    /// Opens the store, puts back what only its journal has, and reads everything in it, keeping what is small. A new store
-    /// is marked with `identity`. What opening wrote is durable once the disk's next barrier has been awaited.
+    /// Opens the store, replays the journal and loads the state without its values. A new store is initialised with
+    /// `identity`. The writes made while opening are durable after the disk's next barrier.
     ///
-    /// Every page and every row is checked, so this takes as long as it takes to read the file.
+    /// Every page and row is verified, so this takes as long as reading the whole file.
     ///
     /// # Errors
-    /// [`StorageError::OlderFormat`], [`StorageError::NewerFormat`], [`StorageError::ForeignCluster`] and
-    /// [`StorageError::ForeignMember`] for a store that is somebody else's, [`StorageError::Unclaimed`] for a new one that is to
-    /// say itself whose it is or may not be created yet, [`StorageError::OtherJournal`] and [`StorageError::OtherBlobs`] for one
-    /// whose files are not of the same moment, [`StorageError::Corrupt`] for one that contradicts itself, [`StorageError::Failed`] when the disk fails.
+    /// - [`StorageError::OlderFormat`] or [`StorageError::NewerFormat`] if the format is not supported.
+    /// - [`StorageError::ForeignCluster`] or [`StorageError::ForeignMember`] if the store belongs to another cluster or
+    ///   member.
+    /// - [`StorageError::Unclaimed`] if the store is new and `identity` has no cluster id or does not allow creating it
+    ///   yet.
+    /// - [`StorageError::OtherJournal`] or [`StorageError::OtherBlobs`] if the files are from different points in time.
+    /// - [`StorageError::Corrupt`] if the store is inconsistent.
+    /// - [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
         backend: impl redb::StorageBackend,
         journal: impl redb::StorageBackend,
@@ -140,16 +145,16 @@ impl Storage {
         Ok((storage, loaded))
     }
 
-    /// The database as it is now.
+    /// Returns the current database file.
     fn opened(&self) -> Arc<Opened> {
         let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(&opened)
     }
 
-    /// Begins the one write transaction that may be open at a time.
+    /// Begins a write transaction. Only one may be open at a time.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn begin(&self, durability: Durability) -> Result<Transaction, StorageError> {
         self.health.guard(|| {
             let (shared, health) = (self.shared.clone(), self.health.clone());
@@ -157,10 +162,11 @@ impl Storage {
         })
     }
 
-    /// Entries of `[low, high)` in order: as many as fit into `max_bytes`, and at least one.
+    /// Reads the log entries in `[low, high)` in order, as many as fit in `max_bytes` but at least one.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when an entry is missing or unreadable, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] if an entry is missing or unreadable, and [`StorageError::Failed`] on a disk
+    /// error.
     pub(crate) fn entries(
         &self,
         low: u64,
@@ -207,20 +213,21 @@ impl Storage {
         Ok(entries)
     }
 
-    /// Resolves once a [`Reader`] has met a failure, which [`Storage::take_failure`] then gives.
+    /// Waits until a [`Reader`] reports a failure, which [`Storage::take_failure`] then returns.
     pub(crate) async fn failed(&self) {
         self.health.failed().await;
     }
 
-    /// What a [`Reader`] has met since the last call: the member must stop, since it would meet it again.
+    /// Takes the failure that a [`Reader`] has reported since the last call. The member must then stop, because the
+    /// failure would recur.
     pub(crate) fn take_failure(&self) -> Option<StorageError> {
         self.health.take_failure()
     }
 
-    /// The replicated state as it is stored now: without what waits for a transaction.
+    /// Reads the replicated state from the store, excluding changes that are still in the write buffer.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the store cannot be read.
     pub(crate) fn image(&self) -> Result<Image, StorageError> {
         let read = || {
             let store = self.opened().database.begin_read()?;
@@ -229,12 +236,12 @@ impl Storage {
         self.health.guard(read)
     }
 
-    /// Bytes that all versions of keys take, or a little less.
+    /// Returns the total size in bytes of all key versions. It may be a slight underestimate.
     pub(crate) fn kept_bytes(&self) -> u64 {
         self.shared.kept.load(Ordering::Relaxed)
     }
 
-    /// Size of the store with its large values, bytes.
+    /// Returns the combined size in bytes of the database file and the blob file.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.opened().size_bytes() + self.shared.blobs.size_bytes()
     }

@@ -1,4 +1,4 @@
-//! An open file of the store.
+//! The open database file of the store.
 
 use super::StorageError;
 use super::guarded::{Guarded, Health};
@@ -7,7 +7,7 @@ use redb::{Database, StorageBackend};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// An open database. Whoever reads from it keeps it open, also when another has taken its place.
+/// An open redb database with its file size. Readers keep it open even after defragmentation has replaced it.
 pub(super) struct Opened {
     pub(super) database: Guarded<Database>,
     size: Arc<AtomicU64>,
@@ -22,14 +22,14 @@ impl Opened {
         let (backend, size) = Measured::new(backend, health.clone()).map_err(redb::Error::Io)?;
         let database = Database::builder()
             .set_cache_size(cache_bytes)
-            // Left to itself, redb trusts the pages of a file that was closed in good order.
+            // By default, redb does not verify the pages of a file that was closed cleanly.
             .set_check_integrity_on_open(true)
             .create_with_backend(backend)?;
         let database = Guarded::new(database);
         Ok(Opened { database, size })
     }
 
-    /// Size of the file.
+    /// Returns the file size in bytes.
     pub(super) fn size_bytes(&self) -> u64 {
         self.size.load(Ordering::Relaxed)
     }

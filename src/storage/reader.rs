@@ -1,4 +1,4 @@
-//! Values for readers and for apply.
+//! Point-in-time access to the values of key versions, for reads and for apply.
 
 use super::blobs::BlobReader;
 use super::guarded::{Guarded, Health};
@@ -13,16 +13,17 @@ use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
 use std::fmt;
 use std::sync::Arc;
 
-/// The table of values as of one transaction.
+/// The `kv` table and its blobs, as of one read transaction.
 pub(super) struct Table {
     rows: Guarded<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
-    /// Closing it would end the transaction; dropped after that.
+    /// Keeps the database open, because closing it would end the transaction. Declared last, so that it is dropped
+    /// last.
     _opened: Arc<Opened>,
 }
 
 impl Table {
-    /// As of now; `blobs` were asked for before.
+    /// Opens the table as of the latest commit. `blobs` must have been obtained before this call.
     pub(super) fn open(opened: Arc<Opened>, blobs: BlobReader) -> Result<Table, StorageError> {
         let rows = opened.database.begin_read()?.open_table(KV)?;
         Ok(Table {
@@ -33,10 +34,10 @@ impl Table {
     }
 }
 
-/// Values as of one applied index, whatever is applied later.
+/// Reads the values of key versions as of one applied index. Entries applied later are not visible.
 pub struct Reader {
     stored: Arc<Table>,
-    /// What has been applied since the transaction of `stored`.
+    /// Key versions that were applied after the transaction of `stored` and are still in the write buffer.
     later: OrdMap<KvRevision, KvRecord>,
     health: Health,
 }
@@ -55,18 +56,19 @@ impl Reader {
     }
 }
 
-/// Rows looked at in one read of changes; it ends with the revision in which it gets there.
+/// Soft limit on the rows scanned by one call of `changes`. The revision that reaches the limit is still read
+/// completely.
 const ROWS_SOFT_MAX: usize = 1000;
 
-/// Bytes of changes in one read, likewise.
+/// Soft limit on the bytes returned by one call of `changes`.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
 impl Reader {
-    /// The changes of revisions `from` to `last`, both included, to keys that are `wanted`: not all of them if they are many.
-    /// Gives the revision to go on from as well.
+    /// Returns the changes in the revisions `from..=last` whose keys satisfy `wanted`, and the revision to continue
+    /// from. A large result is cut off at a revision boundary.
     ///
     /// # Errors
-    /// As [`Values::value`].
+    /// Fails in the same cases as [`Values::value`].
     pub fn changes(
         &self,
         from: i64,
@@ -113,7 +115,7 @@ impl Reader {
         })
     }
 
-    /// The caller gets its error. That the member must stop is for others to know.
+    /// Reports `failure` so that the member stops, and returns the error for the caller.
     fn failed(&self, at: KvRevision, failure: StorageError) -> ValueError {
         let error = unreadable(at, &failure);
         self.health.report(failure);
@@ -121,13 +123,13 @@ impl Reader {
     }
 }
 
-/// Changes that are read together.
+/// The changes collected by one call of `Reader::changes`.
 struct Batch<F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
     rows: usize,
     bytes: usize,
-    /// Revision of the last one.
+    /// Main revision of the last change scanned.
     current: i64,
 }
 
@@ -142,7 +144,8 @@ impl<F: Fn(&[u8]) -> bool> Batch<F> {
         }
     }
 
-    /// Takes a change if `record` finds it wanted. `false` if there are enough without it, and it begins a revision.
+    /// Adds the change at `at` if `record` returns it. Returns `false`, and adds nothing, if the batch is full and `at`
+    /// starts a new revision.
     fn take(
         &mut self,
         at: KvRevision,
@@ -179,7 +182,7 @@ impl fmt::Debug for Reader {
     }
 }
 
-/// The value that `table` holds for `at`. Whoever asks knows that it is there.
+/// Reads the value of the key version `at`, which must exist.
 fn value_in(
     table: &impl ReadableTable<(i64, i64), &'static [u8]>,
     blobs: &BlobReader,

@@ -1,5 +1,6 @@
-//! The store built anew in another file. What has been deleted and compacted leaves room in a store that only new rows fill
-//! again; a new one has none. Large values at the end of their file go into the gaps before them, so that it can be shortened.
+//! Defragmentation: copies the store into a new file. Deletion and compaction leave free pages that only new rows can
+//! reuse, and the copy has none. Large values at the end of the blob file move into earlier gaps, so that the file can
+//! be truncated.
 
 use super::blobs::{BlobChange, Packing};
 use super::guarded::{Guarded, Health};
@@ -10,29 +11,30 @@ use super::{Opened, Storage, StorageError};
 use redb::{ReadableDatabase as _, StorageBackend};
 use std::sync::{Arc, PoisonError};
 
-/// A store that can take the place of the one from which it was made.
+/// A defragmented copy of the store, ready to replace the original.
 pub(crate) struct Rebuilt {
     opened: Opened,
-    /// What has moved beside it.
+    /// The blob moves that the copy depends on.
     blobs: BlobChange,
 }
 
 impl Storage {
-    /// Builds the store anew on `backend`, which is empty, and syncs it: the same rows, checked on the way, and so the same
-    /// number of its newest transaction. The journal goes on with either, unless something is written before
-    /// [`Storage::go_on_in`].
+    /// Copies all rows into the empty `backend`, verifying each one, and syncs the copy.
+    ///
+    /// The copy has the same transaction number, so the write-ahead log (journal) matches both stores as long as
+    /// nothing is written before [`Storage::go_on_in`].
     ///
     /// # Errors
-    /// Any. The store itself is as good as before, but for [`StorageError::Corrupt`].
+    /// May return any [`StorageError`]. The original store remains usable, except after [`StorageError::Corrupt`].
     pub(crate) fn rebuild(&self, backend: impl StorageBackend) -> Result<Rebuilt, StorageError> {
-        // A panic over the new file says nothing of the old one.
+        // Use a separate guard, because a panic on the new file does not mean that the old one is corrupt.
         Health::default().guard(|| {
             let mut new = Opened::new(backend, self.cache_bytes, &self.health)?;
             let old = self.opened();
             let from = old.database.begin_read()?;
             let to = Guarded::new(new.database.begin_write()?);
             let mut packing = Packing::new(&self.shared.blobs);
-            // First, since values are parts of entries.
+            // Copy the log first, because values are slices of entries and move with them.
             copy_changed(&from, &to, LOG, LOG, |_, row| packing.moved(row))?;
             copy_changed(&from, &to, META, META, |key, row| match *key {
                 BLOBS_KEY => packing.moved_witness(row),
@@ -48,34 +50,35 @@ impl Storage {
             copy_staged(&from, &to)?;
             let blobs = packing.finish()?;
             to.into_inner().commit()?;
-            // A file grows by more than it needs.
+            // redb grows a file by more than it needs.
             new.database.compact()?;
             Ok(Rebuilt { opened: new, blobs })
         })
     }
 
-    /// From now on `rebuilt` is the store. Whoever reads from the old one goes on, and keeps its file.
+    /// Makes `rebuilt` the current store. Existing readers continue on the old file and keep it open.
     pub(crate) fn go_on_in(&self, rebuilt: Rebuilt) {
         let new = Arc::new(rebuilt.opened);
-        // Entries that have not been applied may have moved, so that their values are written anew.
+        // Unapplied entries may have moved. Drop their known locations, so that applying them writes their values
+        // again.
         rebuilt.blobs.committed(true, Some(u64::MAX));
         self.shared.ahead().forget_stored();
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         let old = std::mem::replace(&mut *opened, new);
         drop(opened);
-        // Closing it, if nobody reads from it, takes a while.
+        // Drop the old database outside the lock, because closing it takes a while if this is the last reference.
         drop(old);
     }
 
-    /// Whether much of the file of large values is free.
+    /// Returns whether much of the blob file is free space.
     pub(crate) fn has_large_gaps(&self) -> bool {
         self.shared.blobs.has_large_gaps()
     }
 
-    /// Shortens the file of large values, as far as nobody reads from its end.
+    /// Truncates the free space at the end of the blob file, except for blobs that readers still use.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn shorten(&self) -> Result<(), StorageError> {
         let shortened = self.shared.blobs.shorten();
         shortened.map_err(|error| redb::Error::Io(error).into())

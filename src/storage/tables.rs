@@ -1,4 +1,4 @@
-//! Names, keys and values of the tables.
+//! Definitions of the store's tables, and the keys of the `meta` table.
 //!
 //! | table | key | value |
 //! |---|---|---|
@@ -9,26 +9,30 @@
 //! | `tokens` | login index big-endian, then the prefix hash | `gatehousepb.TokenRecord` |
 //! | `leases` | id | `gatehousepb.LeaseRecord` |
 //! | `members` | id | `gatehousepb.MemberRecord` |
-//! | `v2` | what it is about and which, see `wire/v2/row.rs` | one of `gatehousepb.V2…` |
+//! | `v2` | record type and name, see `wire/v2/row.rs` | one of `gatehousepb.V2…` |
 //! | `kv` | revision, number of the change within it | `gatehousepb.KvRecord` |
 //!
-//! Every value is followed by its checksum, see `rows/sealed.rs`. Rows of `log` and `kv` may say where the rest of them lies, see
-//! `blobs/reference.rs`.
+//! Every value is followed by its checksum, see `rows/row_checksum.rs`. A row of `log` or `kv` may refer to data in the
+//! blob file, see `blobs/reference.rs`.
 //!
-//! Invariants: `log` has no gap from `first_index` on; `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index
-//! of `log`; every row of the other tables is what the entries up to `applied_index` left there.
+//! Invariants:
+//! - `log` has no gap from `first_index` on.
+//! - `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index of `log`.
+//! - The other tables hold exactly the result of applying the entries up to `applied_index`.
 
 use super::sealed::SealedTable;
 use redb::TableDefinition;
 
-/// Format of everything in the store; newer ones are refused.
+/// Format version of the store that this server writes. Newer formats are rejected.
 pub(super) const FORMAT: u32 = 7;
 
-/// The oldest format that is read. Stores of format 6 have all values in their rows. Format 1 had no checksums, format 2 no leases,
-/// format 3 no journal, format 4 no members, format 5 no alarms; none was released.
+/// Oldest store format that this server reads. Format 6 keeps all values in their rows.
+///
+/// Formats 1 to 5 were never released. Format 1 lacks checksums, 2 leases, 3 the write-ahead log (journal), 4 members,
+/// and 5 alarms.
 pub(super) const OLDEST_FORMAT: u32 = 6;
 
-/// Format of the rows that a backup holds: each with its value.
+/// Format version of the rows in a backup, which hold their values inline.
 pub(super) const BACKUP_FORMAT: u32 = 6;
 
 pub(super) const META: SealedTable<&'static str> = TableDefinition::new("meta");
@@ -38,40 +42,45 @@ pub(super) const ROLES: SealedTable<&'static str> = TableDefinition::new("roles"
 pub(super) const TOKENS: SealedTable<&'static [u8]> = TableDefinition::new("tokens");
 pub(super) const LEASES: SealedTable<i64> = TableDefinition::new("leases");
 pub(super) const MEMBERS: SealedTable<u64> = TableDefinition::new("members");
-/// Comes with its first row: stores without one, and those of versions that did not know it, have no such table.
+/// Table of the v2 API. It is created with its first row, so stores without v2 data, or from versions without the v2
+/// API, lack it.
 pub(super) const V2: SealedTable<&'static [u8]> = TableDefinition::new("v2");
 pub(super) const KV: SealedTable<(i64, i64)> = TableDefinition::new("kv");
 
-/// Versions of keys that a snapshot brings, before they take the place of those in [`KV`]. Sealed as those.
+/// Staging table for the key versions of an incoming snapshot, which later replaces [`KV`]. Its rows are checksummed as
+/// rows of [`KV`].
 pub(super) const KV_STAGED: SealedTable<(i64, i64)> = TableDefinition::new("staged_kv");
 
-/// Format of the store, 4 bytes. Its presence says that the store has been created completely. Whatever else a later format
-/// changes, this row stays as it is, so that every version can say what it has found.
+/// Key of the store's format version (4 bytes). The row's presence means that the store was created completely. Its
+/// encoding must never change, so that every server version can report the format that it found.
 pub(super) const FORMAT_KEY: &str = "format";
-/// Version of the server that last opened the store, 4 bytes. It stays as it is, too.
+/// Key of the server version that last opened the store (4 bytes). Its encoding must never change.
 pub(super) const VERSION_KEY: &str = "version";
-/// The cluster, 8 bytes.
+/// Key of the cluster id (8 bytes).
 pub(super) const CLUSTER_KEY: &str = "cluster_id";
-/// The member, 8 bytes.
+/// Key of the member id (8 bytes).
 pub(super) const MEMBER_KEY: &str = "member_id";
-/// Which store it is, 8 bytes: drawn when it was created, to tell it from all others of this member.
+/// Key of the store id (8 bytes), a random number chosen at creation that distinguishes this store from the member's
+/// other stores.
 pub(super) const STORE_ID_KEY: &str = "store_id";
-/// Number of the newest transaction, 8 bytes: 1 for the one that created the store, and one more for each.
+/// Key of the latest transaction number (8 bytes). Transaction 1 creates the store, and each later one adds 1.
 pub(super) const COMMIT_KEY: &str = "commit";
-/// Number of the newest transaction after which the store was synced, 8 bytes: the journal's generation.
+/// Key of the journal's generation (8 bytes), which is the number of the latest transaction after which the store was
+/// synced.
 pub(super) const GENERATION_KEY: &str = "generation";
-/// Number of the newest transaction that the journal knows of, 8 bytes. Absent, or below the generation, if an earlier version synced
-/// the store last, whose journals have no marks.
+/// Key of the latest transaction number that the journal must have reached (8 bytes). The row is absent, or below the
+/// generation, if the store was last synced by an older server version whose journal has no marks.
 pub(super) const JOURNALED_KEY: &str = "journaled";
-/// What the file of large values must have, as a row refers to it: the last one that was written before the store was synced. Absent or
-/// empty until there is one, and worth nothing if an earlier version synced the store last.
+/// Key of the reference to the witness blob: the last blob written before the store was synced, which the blob file
+/// must contain. The row is absent or empty until there is a blob, and is ignored if an older server version last
+/// synced the store.
 pub(super) const BLOBS_KEY: &str = "blobs";
 
-/// `eraftpb.HardState`: term, vote, commit index.
+/// Key of raft's `eraftpb.HardState`: term, vote and commit index.
 pub(super) const HARD_STATE_KEY: &str = "hard_state";
-/// Index of the log's first entry, 8 bytes; 1 until the log has been truncated.
+/// Key of the first log index (8 bytes), which is 1 until the log is truncated.
 pub(super) const FIRST_INDEX_KEY: &str = "first_index";
-/// Term of the entry before the first, 8 bytes; absent until the log has been truncated.
+/// Key of the term of the entry before the first log entry (8 bytes). The row is absent until the log is truncated.
 pub(super) const PREVIOUS_TERM_KEY: &str = "previous_term";
-/// `gatehousepb.Meta`.
+/// Key of the state machine's metadata, a `gatehousepb.Meta`.
 pub(super) const STATE_KEY: &str = "state";

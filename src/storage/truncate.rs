@@ -1,4 +1,4 @@
-//! The beginning of the log goes once every member can do without it, or can get the state in its place.
+//! Log truncation. Old entries are removed once every member either has them or can get a snapshot instead.
 
 use super::tables::{FIRST_INDEX_KEY, LOG, PREVIOUS_TERM_KEY};
 use super::transaction::{let_go_of_entry, opened};
@@ -6,11 +6,11 @@ use super::{StorageError, Tables};
 use std::ops::Range;
 
 impl Tables<'_> {
-    /// Removes the log's first entries, those of `gone`; the last of them was of `term`, which is kept: raft compares it
-    /// with what a leader says of the entry before the first.
+    /// Removes the entries in `gone` from the start of the log. `term` is the term of the last removed entry. It is
+    /// stored because raft compares it with the leader's term for the entry before the first.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn truncate(&mut self, gone: Range<u64>, term: u64) -> Result<(), StorageError> {
         let first_index = gone.end;
         self.health.guard(|| {
@@ -25,7 +25,7 @@ impl Tables<'_> {
         self.put_log_start(first_index, term)
     }
 
-    /// Stores where the log begins, and the term of the entry before that.
+    /// Stores the first log index and the term of the entry before it.
     pub(super) fn put_log_start(
         &mut self,
         first_index: u64,

@@ -1,10 +1,11 @@
-//! The core's results as the wire's messages. Requests go the other way in `request.rs`, which the log needs too.
+//! Converts the state machine's results to protobuf responses. Requests are converted in `request.rs`, which the log
+//! entry codec also uses.
 
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use crate::state::{Deleted, Found, KeyValue, TxnOpResponse, TxnResponse};
 
-/// The answer to a read.
+/// Builds the protobuf response to a range read.
 pub(crate) fn range_response(header: pb::ResponseHeader, found: Found) -> pb::RangeResponse {
     let Found { kvs, more, count } = found;
     pb::RangeResponse {
@@ -15,7 +16,7 @@ pub(crate) fn range_response(header: pb::ResponseHeader, found: Found) -> pb::Ra
     }
 }
 
-/// The answer to a write.
+/// Builds the protobuf response to a put.
 pub(crate) fn put_response(
     header: pb::ResponseHeader,
     prev_kv: Option<KeyValue>,
@@ -26,7 +27,7 @@ pub(crate) fn put_response(
     }
 }
 
-/// The answer to a deletion.
+/// Builds the protobuf response to a deletion.
 pub(crate) fn delete_range_response(
     header: pb::ResponseHeader,
     deleted: Deleted,
@@ -39,8 +40,8 @@ pub(crate) fn delete_range_response(
     }
 }
 
-/// The answer to a transaction. Of the answers inside it, those to operations carry a header with nothing but the
-/// revision that the operation saw or made, and those to nested transactions an empty one (etcd's
+/// Builds the protobuf response to a transaction. Each operation's response has a header with only the revision that
+/// the operation saw or created. A nested transaction's response has an empty header (etcd's
 /// `server/etcdserver/txn/txn.go`).
 pub(crate) fn txn_response(header: pb::ResponseHeader, done: TxnResponse) -> pb::TxnResponse {
     let newest = header.revision;
@@ -48,11 +49,12 @@ pub(crate) fn txn_response(header: pb::ResponseHeader, done: TxnResponse) -> pb:
     Progress { now, newest }.txn(header, done)
 }
 
-/// The revision in the middle of a transaction. It makes one at most, with its first change.
+/// Tracks the current revision while a transaction's responses are converted. A transaction creates at most one
+/// revision, with its first change.
 struct Progress {
-    /// What the next operation finds.
+    /// Revision that the next operation sees.
     now: i64,
-    /// What the transaction leaves.
+    /// Revision after the transaction.
     newest: i64,
 }
 
@@ -95,7 +97,7 @@ impl Progress {
     }
 }
 
-/// Whether what was answered has changed a key.
+/// Whether the operation with this response changed any key.
 fn changes(response: &TxnOpResponse) -> bool {
     match response {
         TxnOpResponse::Range(_) => false,
@@ -105,7 +107,7 @@ fn changes(response: &TxnOpResponse) -> bool {
     }
 }
 
-/// A pair.
+/// Converts a key-value pair to protobuf.
 pub(crate) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     let KeyValue {
         key,
@@ -144,8 +146,8 @@ mod tests {
         })
     }
 
-    /// The revisions inside a transaction that left revision 7, nested ones in the order in which they were answered;
-    /// a nested transaction's own is the number in front of those of its operations.
+    /// Returns the header revisions of the responses inside a transaction, depth first. A nested transaction's own
+    /// revision comes before those of its operations.
     fn revisions(answer: pb::TxnResponse) -> Vec<i64> {
         let mut shown = Vec::new();
         for response in answer.responses {

@@ -1,7 +1,8 @@
-//! The log entry: one byte for the format version, then a `gatehousepb.InternalRaftRequest`.
+//! Encoding of a log entry: one byte for the format version, then a `gatehousepb.InternalRaftRequest`.
 //!
-//! Every member decodes every committed entry. One that cannot must stop instead of skipping it, because a skipped entry
-//! forks the replicas; so nothing is appended to the log that has not been encoded here, or decoded here first.
+//! Every member decodes every committed entry. A member that cannot must stop, because skipping an entry would make the
+//! replicas diverge. An entry is therefore appended to the log only if it was encoded here or has been decoded
+//! successfully.
 
 use super::member::{member_from_pb, member_to_pb};
 use super::permission::{permission_from_pb, permission_to_pb};
@@ -22,24 +23,24 @@ use crate::state::{
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
-/// The newest entry format, and the one that is written.
+/// Latest entry format version, which this build writes.
 const VERSION: u8 = 1;
 
-/// Why an entry cannot be decoded.
+/// Reason why a log entry cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    /// A later version wrote it.
+    /// The entry was written in a newer format.
     #[error(
         "the entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
     )]
     NewerVersion {
-        /// The entry's format.
+        /// Format version of the entry.
         found: u8,
     },
-    /// It says nothing that this version understands.
+    /// The entry is invalid, or contains an operation that this version does not know.
     #[error("the entry is malformed: {what}")]
     Malformed {
-        /// What is wrong with it; never its contents, which may be secret.
+        /// Description of the problem. It never includes the entry's contents, which may be secret.
         what: String,
     },
 }
@@ -51,7 +52,7 @@ fn malformed(what: &str) -> EntryError {
 }
 
 impl EntryError {
-    /// What is said of an operation that came later.
+    /// Returns the error for an entry whose operation this version does not know.
     pub(crate) fn unknown() -> EntryError {
         malformed("it has no known operation")
     }
@@ -63,7 +64,7 @@ impl From<Malformed> for EntryError {
     }
 }
 
-/// The entry's bytes.
+/// Encodes a command as a log entry.
 pub(crate) fn encode(command: &Command) -> Bytes {
     let request = pb::InternalRaftRequest {
         header: Some(header_to_pb(command.request_id, &command.caller)),
@@ -77,10 +78,10 @@ pub(crate) fn encode(command: &Command) -> Bytes {
     bytes.freeze()
 }
 
-/// The command that `entry` holds; values are slices of it.
+/// Decodes a log entry. Values in the command share the entry's buffer.
 ///
 /// # Errors
-/// [`EntryError`].
+/// Returns an [`EntryError`] if the entry is malformed or has a newer format.
 pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryError> {
     match entry.first() {
         None => return Err(malformed("it is empty")),

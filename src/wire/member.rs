@@ -1,4 +1,5 @@
-//! What an entry says about the members, in both directions, and a member as clients and other members are shown it.
+//! Protobuf conversions for membership operations in log entries, for alarms, and for the member descriptions sent to
+//! clients and peers.
 
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb as pb;
@@ -34,7 +35,7 @@ pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     pb::InternalMemberRequest { op: Some(op) }
 }
 
-/// `None` for what this version does not know.
+/// Converts a membership operation from protobuf. Returns `None` if this version does not know the operation.
 pub(super) fn member_from_pb(request: pb::InternalMemberRequest) -> Option<MemberOp> {
     Some(match request.op? {
         PbOp::Publish(said) => MemberOp::Publish(MemberPublish {
@@ -65,7 +66,7 @@ pub(crate) fn alarm_to_pb(alarm: Alarm) -> rpc::AlarmType {
     }
 }
 
-/// `None` for none, and for what this version does not know.
+/// Converts an alarm type from protobuf. Returns `None` for `NONE` and for a type that this version does not know.
 pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
     match rpc::AlarmType::try_from(alarm).ok()? {
         rpc::AlarmType::None => None,
@@ -74,7 +75,7 @@ pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
     }
 }
 
-/// A member as it is shown.
+/// Converts a member record to the `Member` message that clients and peers see.
 pub(crate) fn shown_member(id: u64, record: &MemberRecord) -> rpc::Member {
     rpc::Member {
         id,

@@ -1,5 +1,5 @@
-//! Protobuf and `state`, in both directions: what clients send and get, what the log holds, what the store keeps of
-//! permissions. Nothing here decides whether something is allowed.
+//! Conversions between protobuf messages and the types of `state`: client requests and responses, log entries, and
+//! stored permissions. This module makes no permission checks.
 
 pub(crate) mod answer;
 pub(crate) mod entry;

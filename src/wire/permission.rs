@@ -1,9 +1,9 @@
-//! Permissions between protobuf and `state`: the same form on the wire, in log entries and in the store.
+//! Protobuf conversions for permissions, which have the same form in requests, in log entries and in the store.
 
 use crate::pb::authpb;
 use crate::state::{Permission, PermissionKind, RawRange};
 
-/// A permission as the state machine takes it. An unknown kind is kept, since etcd stores it.
+/// Converts a permission from protobuf. An unknown kind is preserved, because etcd stores it.
 pub(crate) fn permission_from_pb(permission: authpb::Permission) -> Permission {
     Permission {
         kind: match authpb::permission::Type::try_from(permission.perm_type) {
@@ -19,7 +19,7 @@ pub(crate) fn permission_from_pb(permission: authpb::Permission) -> Permission {
     }
 }
 
-/// The inverse of [`permission_from_pb`].
+/// Converts a permission to protobuf; the inverse of [`permission_from_pb`].
 pub(crate) fn permission_to_pb(permission: &Permission) -> authpb::Permission {
     authpb::Permission {
         perm_type: match permission.kind {

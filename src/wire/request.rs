@@ -1,4 +1,4 @@
-//! Requests about keys, in both directions: the log entry codec needs them, and `api` for what clients send.
+//! Protobuf conversions for key-value requests, used by the log entry codec and by `api`.
 
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -10,21 +10,21 @@ use crate::state::{
 };
 use bytes::Bytes;
 
-/// A field holds a number that means nothing.
+/// Error for a request with an unknown value in an enum field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
-    /// An unknown sort order or target.
+    /// The sort order or sort target is unknown.
     #[error("unknown sort option")]
     SortOption,
-    /// An unknown relation of a comparison.
+    /// The relation of a comparison is unknown.
     #[error("unknown relation {0} of a comparison")]
     CompareResult(i32),
-    /// An unknown field to compare.
+    /// The target field of a comparison is unknown.
     #[error("unknown target {0} of a comparison")]
     CompareTarget(i32),
 }
 
-/// A put as the state machine takes it.
+/// Converts a put request from protobuf.
 pub(crate) fn put_from_pb(put: pb::PutRequest) -> Put {
     Put {
         // The key index outlives the request. A slice would keep the whole message, and so the value, in memory.
@@ -37,7 +37,7 @@ pub(crate) fn put_from_pb(put: pb::PutRequest) -> Put {
     }
 }
 
-/// The inverse of [`put_from_pb`].
+/// Converts a put request to protobuf; the inverse of [`put_from_pb`].
 pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
     pb::PutRequest {
         key: put.key.clone(),
@@ -49,7 +49,7 @@ pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
     }
 }
 
-/// A deletion as the state machine takes it.
+/// Converts a delete request from protobuf.
 pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRange {
     DeleteRange {
         range: RawRange {
@@ -60,7 +60,7 @@ pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRang
     }
 }
 
-/// The inverse of [`delete_range_from_pb`].
+/// Converts a delete request to protobuf; the inverse of [`delete_range_from_pb`].
 pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest {
     pb::DeleteRangeRequest {
         key: delete.range.key.clone(),
@@ -69,10 +69,11 @@ pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest
     }
 }
 
-/// A read as the state machine takes it; whether it is serializable is not the state machine's concern.
+/// Converts a range request from protobuf. The `serializable` flag is dropped, because the state machine does not use
+/// it.
 ///
 /// # Errors
-/// [`Malformed::SortOption`].
+/// Returns [`Malformed::SortOption`] for an unknown sort order or target.
 pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, Malformed> {
     Ok(Range {
         sort: sort_from_pb(range.sort_target, range.sort_order)?,
@@ -89,7 +90,7 @@ pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, Malformed>
     })
 }
 
-/// The inverse of [`range_from_pb`].
+/// Converts a range request to protobuf; the inverse of [`range_from_pb`].
 pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
     let (sort_target, sort_order) = sort_to_pb(range.sort);
     pb::RangeRequest {
@@ -109,7 +110,8 @@ pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
     }
 }
 
-/// Sorting by anything but the key without saying which way means upwards (etcd's `server/etcdserver/txn/range.go`).
+/// Converts the sort options. Sorting by a field other than the key defaults to ascending order (etcd's
+/// `server/etcdserver/txn/range.go`).
 fn sort_from_pb(target: i32, order: i32) -> Result<Option<(SortTarget, SortOrder)>, Malformed> {
     let target = PbTarget::try_from(target).map_err(|_| Malformed::SortOption)?;
     let order = PbOrder::try_from(order).map_err(|_| Malformed::SortOption)?;
@@ -145,10 +147,10 @@ fn sort_to_pb(sort: Option<(SortTarget, SortOrder)>) -> (PbTarget, PbOrder) {
     (target, order)
 }
 
-/// A transaction as the state machine takes it. An operation without a body is skipped, as etcd does.
+/// Converts a transaction from protobuf. An operation without a body is skipped, as in etcd.
 ///
 /// # Errors
-/// [`Malformed`], for the first field that means nothing, at any depth.
+/// Returns [`Malformed`] for the first unknown enum value, at any depth.
 pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, Malformed> {
     Ok(Txn {
         compares: txn
@@ -161,7 +163,7 @@ pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, Malformed> {
     })
 }
 
-/// The inverse of [`txn_from_pb`].
+/// Converts a transaction to protobuf; the inverse of [`txn_from_pb`].
 pub(crate) fn txn_to_pb(txn: &Txn) -> pb::TxnRequest {
     pb::TxnRequest {
         compare: txn.compares.iter().map(compare_to_pb).collect(),
@@ -198,8 +200,8 @@ fn op_to_pb(op: &TxnOp) -> pb::RequestOp {
     }
 }
 
-/// The target says which field is compared; an operand that is absent, or of another field, counts as zero or empty
-/// (etcd's `server/etcdserver/txn/txn.go`, `applyCompare`).
+/// Converts a comparison from protobuf. The target selects the field. An operand that is missing or belongs to another
+/// field counts as zero or empty (etcd's `server/etcdserver/txn/txn.go`, `applyCompare`).
 fn compare_from_pb(compare: pb::Compare) -> Result<Compare, Malformed> {
     let target = CompareTarget::try_from(compare.target)
         .map_err(|_| Malformed::CompareTarget(compare.target))?;

@@ -1,4 +1,4 @@
-//! Every command survives its way into the log and out of it, and nothing else is taken for one.
+//! Tests that every command round-trips through the log entry codec, and that invalid entries are rejected.
 
 use crate::state::{
     Authenticate, Caller, Command, Compare, Credential, DeleteRange, Identity, MemberAdd, MemberOp,
@@ -39,7 +39,7 @@ fn a_newer_format_is_named() {
 
 #[test]
 fn a_login_written_before_there_were_limits_has_none() {
-    // Header with request id 7; a login of `a` with its hash and epoch 2, and no field beyond.
+    // A header with request id 7, and a login of `a` with its prefix hash and epoch 2 but no further fields.
     let hash = [1_u8; 32];
     let fields = [&[0x0a, 1, b'a', 0x52, 32][..], &hash, &[0x58, 2]].concat();
     let entry = [&[1, 0xa2, 0x06, 2, 8, 7, 0xa2, 0x3f, 39][..], &fields].concat();

@@ -1,9 +1,11 @@
-//! The `etcd-client` crate, which this project had no hand in, against the real server: what streams, and what needs a login.
-//! Its build needs `protoc`, so it stands apart: `cargo test-real --features etcd-client --test etcd_client`.
+//! Tests the real server with the third-party `etcd-client` crate, covering streaming calls and authentication.
+//!
+//! The crate needs `protoc` to build, so this is a separate test target: `cargo test-real --features etcd-client --test
+//! etcd_client`.
 
 #![expect(clippy::unwrap_used, reason = "a story that cannot go on fails")]
 
-/// Starts members.
+/// Harness that runs members as child processes.
 #[path = "../it/harness.rs"]
 #[expect(dead_code, reason = "the other stories need more of it")]
 mod harness;
@@ -27,7 +29,7 @@ async fn connect(cluster: &Cluster, user: Option<&str>) -> Client {
     Client::connect(members, options).await.unwrap()
 }
 
-/// The next changes, as `key=value` or `-key`.
+/// Returns the next `count` watch events, formatted as `key=value` for a put and `-key` for a delete.
 async fn changes(watch: &mut WatchStream, count: usize) -> Vec<String> {
     let mut changes = Vec::new();
     while changes.len() < count {
@@ -71,7 +73,7 @@ fn a_client_with_a_login_watches_leases_and_compares_on_three_members() {
             .when([held])
             .and_then([TxnOp::put("job/2", "next", None)]);
         assert!(root.txn(txn).await.unwrap().succeeded());
-        // Nobody keeps it alive any more.
+        // The keep-alives have stopped, so the lease expires and its key is deleted.
         assert_eq!(
             changes(&mut watch, 3).await,
             ["job/1=held", "job/2=next", "-job/1"]

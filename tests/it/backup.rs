@@ -1,4 +1,4 @@
-//! A cluster made anew from a backup of another.
+//! Tests of saving a backup and restoring a new cluster from it.
 
 use crate::client::{Client, block_on, refusal};
 use crate::cluster::agree;
@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The command that makes `member`'s data directory from `backup`.
+/// Returns the `gatehouse restore` command that creates the data directory of `member` from `backup`.
 pub(crate) fn restore(member: &Member, backup: &Path) -> Command {
     let mut command = gatehouse();
     command.arg("restore").arg(backup).arg("--data-dir");
@@ -24,7 +24,7 @@ pub(crate) fn restore(member: &Member, backup: &Path) -> Command {
     command
 }
 
-/// Claims that the program has failed and says why.
+/// Asserts that the process exited with code 1 and that its standard error contains `expected`.
 #[track_caller]
 pub(crate) fn fails(output: &Output, expected: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -99,7 +99,7 @@ fn a_new_cluster_has_what_the_backup_had_and_takes_no_old_token() {
     });
 }
 
-/// `testdata/gatehouse-6.backup` is of a version that had a form of its own for backups.
+/// `testdata/gatehouse-6.backup` was written by an earlier version that used its own backup format.
 #[test]
 fn a_backup_of_an_earlier_version_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
@@ -164,7 +164,7 @@ fn what_is_no_whole_backup_leaves_nothing_behind() {
     assert!(left.is_empty(), "{left:?}");
 }
 
-/// Nobody can be asked any more. What the last member has is enough for a new cluster.
+/// Without a quorum the cluster cannot serve a backup, but one member's data directory is enough to restore from.
 #[test]
 fn a_cluster_without_a_majority_lives_on_from_what_one_member_has() {
     let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);
@@ -186,7 +186,7 @@ fn a_cluster_without_a_majority_lives_on_from_what_one_member_has() {
     for member in &mut old.members {
         member.kill();
     }
-    // Somebody else's, and in the way.
+    // The temporary file's path is occupied by something that the command did not create.
     let taken = old.directory().join("backup.db.part");
     fs::create_dir(&taken).unwrap();
     fails(&save(&old.members[0].data_dir), "it exists already");
@@ -203,7 +203,8 @@ fn a_cluster_without_a_majority_lives_on_from_what_one_member_has() {
     ctl.run("get foo").says("foo\n1\n");
 }
 
-/// Without a majority nobody knows who an administrator is. Without auth there is nothing to know.
+/// With auth enabled, a member needs a quorum to verify that the caller is an administrator. With auth disabled, there
+/// is nothing to verify.
 #[test]
 fn survivors_without_auth_hand_out_what_they_have() {
     let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);

@@ -1,4 +1,4 @@
-//! TLS: for clients, between members, and certificates as identities.
+//! Tests of client TLS, peer TLS and client certificate authentication.
 
 use crate::etcdctl::{Etcdctl, guard_as};
 use crate::harness::{Cluster, free_port, gatehouse, run_to_end};
@@ -11,10 +11,10 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
-/// An authority, a certificate for members and two for clients; they protect nothing.
+/// Directory with test-only certificates: a CA, one member certificate and two client certificates.
 pub(crate) const TLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// What a member needs whose certificate this is.
+/// Returns the flags that enable client and peer TLS on a member, with `certificate` for both.
 pub(crate) fn member_flags(certificate: &Path) -> Vec<String> {
     let certificate = certificate.display();
     let clients = format!("--cert-file={certificate} --key-file={TLS}/member.key");
@@ -28,7 +28,7 @@ fn secured(size: usize, certificate: &Path) -> Cluster {
     Cluster::start_secured(size, &member_flags(certificate))
 }
 
-/// `etcdctl` with the certificate of `name`.
+/// Returns an `etcdctl` wrapper that connects to `cluster` with the client certificate `name`.
 pub(crate) fn with(cluster: &Cluster, name: &str) -> Etcdctl {
     let flags = format!("--cacert={TLS}/ca.crt --cert={TLS}/{name}.crt --key={TLS}/{name}.key");
     Etcdctl::anonymous(&cluster.client_urls()).with_flags(&flags)
@@ -63,7 +63,7 @@ fn a_renewed_certificate_is_served_without_a_restart() {
     let cluster = secured(1, &certificate);
     let alice = with(&cluster, "alice");
     alice.run("put foo bar").says("OK\n");
-    // While the file is being written, what was read before is served.
+    // While the file is only partly written, the member keeps serving the previous certificate.
     fs::write(&certificate, "half a certif").unwrap();
     alice.run("get foo").says("foo\nbar\n");
     let log = cluster.members[0].log();
@@ -183,7 +183,7 @@ fn members_make_certificates_for_themselves_where_they_are_asked_to() {
     believing.run("get foo").says("foo\nbar\n");
 }
 
-/// The suite that a client and the member agree on, where the client speaks one version alone; `None` if they do not.
+/// Returns the cipher suite negotiated with a client that offers only `version`, or `None` if the handshake fails.
 #[expect(
     deprecated,
     reason = "the server uses no post-quantum key exchange either"
@@ -271,7 +271,7 @@ fn a_user_without_a_password_is_known_by_its_certificate() {
     let text = "password was given for no password user";
     let refused = anyone.clone().named("alice:guess").run("get foo");
     assert!(refused.stderr.contains(text), "{refused:?}");
-    // A token comes before the certificate.
+    // A token takes precedence over the certificate.
     alice.named("root:rootpw").run("put other 1").says("OK\n");
 }
 
@@ -289,7 +289,7 @@ fn the_port_for_members_is_for_members() {
             .ends_with("Error: context deadline exceeded\n"),
         "{stranger:?}"
     );
-    // With a certificate there is somebody, who serves no clients.
+    // With a valid certificate the connection succeeds, but the peer listener has no client services.
     let known = with(&cluster, "alice").at(&port).with_flags(hurried);
     let answer = known.run("get foo");
     assert!(answer.stderr.contains("Unimplemented"), "{answer:?}");

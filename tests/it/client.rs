@@ -1,4 +1,4 @@
-//! A raw gRPC client: what it sends is what the test says, nothing is repeated and nothing is added.
+//! Raw gRPC client that sends exactly what a test specifies, without retries or automatic logins.
 
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use gatehouse::platform::{Channel, ChannelOptions, with_deadline};
@@ -14,10 +14,10 @@ use tonic::{Request, Status};
 use v3electionpb::election_client::ElectionClient;
 use v3lockpb::lock_client::LockClient;
 
-/// How long one call may take.
+/// Timeout for a single call.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// One member, as one caller sees it.
+/// gRPC connection to one member, with an optional credential.
 #[derive(Clone)]
 pub(crate) struct Client {
     channel: Channel,
@@ -25,7 +25,7 @@ pub(crate) struct Client {
     token: Option<(&'static str, String)>,
 }
 
-/// Runs a story on a runtime of its own.
+/// Runs a future to completion on a new single-threaded runtime.
 pub(crate) fn block_on<T>(story: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -34,7 +34,7 @@ pub(crate) fn block_on<T>(story: impl Future<Output = T>) -> T {
         .block_on(story)
 }
 
-/// A refusal as code number and text.
+/// Returns the numeric gRPC code and the message of an error, or `None` on success.
 pub(crate) fn refusal<T>(answer: Result<T, Status>) -> Option<(i32, String)> {
     answer
         .err()
@@ -113,12 +113,12 @@ calls! { pb;
 }
 
 impl Client {
-    /// Without a credential.
+    /// Creates a client for `address` that sends no credential.
     pub(crate) fn anonymous(address: &str) -> Client {
         Client::over(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Without a credential, over a given channel.
+    /// Creates a client on an existing channel that sends no credential.
     pub(crate) fn over(channel: Channel) -> Client {
         Client {
             channel,
@@ -126,7 +126,7 @@ impl Client {
         }
     }
 
-    /// The same connection, with `token` under `key`.
+    /// Returns a client on the same connection that sends `token` under the metadata key `key`.
     pub(crate) fn presenting(&self, key: &'static str, token: &str) -> Client {
         Client {
             token: Some((key, token.to_owned())),
@@ -134,13 +134,13 @@ impl Client {
         }
     }
 
-    /// The same connection, with the token of a login.
+    /// Logs in and returns a client on the same connection that sends the resulting token.
     pub(crate) async fn logged_in(&self, name: &str, password: &str) -> Client {
         let token = self.login(name, password).await.unwrap();
         self.presenting("token", &token)
     }
 
-    /// A login's token.
+    /// Calls Authenticate and returns the token.
     pub(crate) async fn login(&self, name: &str, password: &str) -> Result<String, Status> {
         let request = pb::AuthenticateRequest {
             name: name.to_owned(),
@@ -170,14 +170,14 @@ impl Client {
         Ok(found.map(|kv| String::from_utf8(kv.value.to_vec()).unwrap()))
     }
 
-    /// The first part of a range.
+    /// Calls RangeStream and waits for the first response.
     pub(crate) async fn range_stream(&self, range: pb::RangeRequest) -> Result<(), Status> {
         let mut client = KvClient::new(self.channel.clone());
         let answers = client.range_stream(self.request(range)).await?;
         first(answers.into_inner()).await.map(drop)
     }
 
-    /// Who leads, and who comes after.
+    /// Opens an Observe stream, which reports the current and each later leader of the election `name`.
     pub(crate) async fn observe(
         &self,
         name: &str,
@@ -188,7 +188,7 @@ impl Client {
         Ok(client.observe(question).await?.into_inner())
     }
 
-    /// The first piece of a backup.
+    /// Calls Snapshot and waits for the first chunk.
     pub(crate) async fn snapshot(&self) -> Result<(), Status> {
         let mut client = MaintenanceClient::new(self.channel.clone());
         let pieces = client
@@ -205,7 +205,7 @@ impl Client {
         first(self.keep_alive_stream(vec![id]).await?).await
     }
 
-    /// Sends renewals of all these leases on one stream.
+    /// Sends one keep-alive request for each lease in `ids` on a single stream, and returns the response stream.
     pub(crate) async fn keep_alive_stream(
         &self,
         ids: Vec<i64>,
@@ -219,7 +219,7 @@ impl Client {
             .into_inner())
     }
 
-    /// Opens a watch; gives the first answer, and leaves.
+    /// Creates a watch, returns the first response and closes the stream.
     pub(crate) async fn watch(
         &self,
         create: pb::WatchCreateRequest,
@@ -229,7 +229,7 @@ impl Client {
         Ok(answers.remove(0))
     }
 
-    /// The first `count` answers to messages on one stream of watches.
+    /// Sends `messages` on one watch stream and returns the first `count` responses.
     pub(crate) async fn ask_on_one_stream(
         &self,
         messages: Vec<pb::watch_request::RequestUnion>,

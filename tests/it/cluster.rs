@@ -1,4 +1,4 @@
-//! Three members: crashes lose nothing, and members agree.
+//! Tests of a three-member cluster: acknowledged writes survive crashes, and members stay consistent.
 
 use crate::client::{Client, block_on, refusal};
 use crate::etcdctl::guard;
@@ -9,7 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Asks until the answer is a success; a cluster between two leaders refuses for a while.
+/// Retries an operation until it succeeds, because requests fail for a while during a leader election.
+///
+/// # Panics
+/// Panics with `what` and the last error if the operation still fails after `PATIENCE`.
 pub(crate) async fn persistent<T, E: std::fmt::Display>(
     what: &str,
     mut ask: impl AsyncFnMut() -> Result<T, E>,
@@ -24,7 +27,7 @@ pub(crate) async fn persistent<T, E: std::fmt::Display>(
     }
 }
 
-/// The position of the member that leads.
+/// Waits for a leader and returns its index in `clients`.
 pub(crate) async fn leader(clients: &[Client]) -> usize {
     persistent("a leader", async || {
         for (at, client) in clients.iter().enumerate() {
@@ -40,7 +43,7 @@ pub(crate) async fn leader(clients: &[Client]) -> usize {
     .await
 }
 
-/// Writes numbered keys through one member until told to stop; remembers what was acknowledged.
+/// Writes numbered keys through one member until `stop` is set, and records each acknowledged write.
 pub(crate) async fn write_until(
     client: Client,
     name: String,
@@ -56,7 +59,7 @@ pub(crate) async fn write_until(
             Ok(_) => {
                 acknowledged.lock().unwrap().insert(key, value);
             }
-            // Perhaps written, perhaps not: nothing to hold the cluster to.
+            // The outcome is unknown, so the test asserts nothing about this key.
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
@@ -72,7 +75,7 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             .iter()
             .map(|member| Client::anonymous(&member.address()))
             .collect();
-        // One login; its token must be good at every member.
+        // The token from a single login must be valid on every member.
         let token = persistent("a login", async || {
             anonymous[0].login("root", "rootpw").await
         })
@@ -132,7 +135,7 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
     });
 }
 
-/// Claims that a member has everything that was acknowledged.
+/// Asserts that the member behind `client` has every acknowledged write.
 pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, String>) {
     let everything = pb::RangeRequest {
         key: "foo/".into(),
@@ -150,7 +153,7 @@ pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, Strin
     }
 }
 
-/// Claims that all members have the same data, the same auth state and the same history of decisions.
+/// Asserts that all members have the same keys, auth state and digest of apply results at one applied index.
 pub(crate) async fn agree(clients: &[Client]) {
     persistent("members at one index", async || {
         let mut hashes = Vec::new();
@@ -167,7 +170,7 @@ pub(crate) async fn agree(clients: &[Client]) {
                 hash.digest,
             ));
         }
-        // An election in between moves the index; then they are compared again.
+        // An election between two calls advances the applied index. In that case the comparison is retried.
         if hashes.iter().any(|hash| hash.0 != hashes[0].0) {
             return Err(format!("different indexes: {hashes:?}"));
         }
@@ -240,7 +243,7 @@ fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
         };
         let old = client.range(serializable.clone()).await;
         assert_eq!(old.unwrap().count, 1);
-        // Unless its client wants nothing that may be old.
+        // Even a serializable read fails if the client requires a leader.
         let led = client.presenting("hasleader", "true");
         let no_leader = (14, "etcdserver: no leader".to_owned());
         assert_eq!(refusal(led.range(serializable).await), Some(no_leader));

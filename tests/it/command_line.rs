@@ -1,4 +1,4 @@
-//! What the program accepts and refuses to start with.
+//! Tests of command-line validation, startup errors and exit codes.
 
 use crate::harness::{Cluster, gatehouse, run_to_end};
 use std::net::{Ipv4Addr, TcpListener};
@@ -115,7 +115,7 @@ fn a_data_directory_serves_one_process_and_only_its_owner_may_look() {
         .mode();
     assert_eq!(mode & 0o777, 0o700);
 
-    // Other ports and the same cluster, so that it is the directory that stands in the way.
+    // The second member has its own ports, so only the shared data directory can make it fail.
     let mut other = Cluster::prepare(1, &[]);
     other.members[0].data_dir = member.data_dir.clone();
     let output = run_to_end(other.members[0].command());
@@ -144,7 +144,7 @@ fn an_empty_variable_says_nothing() {
         command.env(format!("ETCD_{name}"), "");
     }
     let output = run_to_end(command);
-    // Only the flag is wrong.
+    // The error is about the invalid flag, not about an empty variable.
     says(&output, "--election-timeout");
 }
 

@@ -1,4 +1,4 @@
-//! Compaction that nobody has to ask for, seen with `etcdctl`, at a member of ours and at one of etcd's.
+//! Tests automatic compaction through `etcdctl`, on Gatehouse and on etcd.
 
 use crate::etcd::{Etcd, Version};
 use crate::etcdctl::Etcdctl;
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const FLAG: &str = "--auto-compaction-retention=2s";
 const RETENTION: Duration = Duration::from_secs(2);
 
-/// Writes, waits until all of that but the newest state has been forgotten, and writes again. Gives what was said to whoever asked
-/// for something older.
+/// Runs two rounds of writing and waiting until all but the newest revision is compacted. Returns the error of a read
+/// at a compacted revision from each round.
 fn forgotten(address: &str) -> Vec<String> {
     let ctl = Etcdctl::anonymous(address);
     let mut newest = 1;

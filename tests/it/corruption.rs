@@ -1,11 +1,12 @@
-//! A cluster made from two backups: its members were given different data, and would never notice by themselves.
+//! Tests corruption detection on a cluster restored from two different backups. Its members have different data, which
+//! raft alone would never notice.
 
 use crate::backup::restore;
 use crate::etcdctl::Etcdctl;
 use crate::harness::{Cluster, eventually, run_to_end};
 use std::path::PathBuf;
 
-/// A cluster of one whose only key has this value, and its backup.
+/// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.
 fn backed_up(value: &str) -> (Cluster, PathBuf) {
     let cluster = Cluster::start(1, &[]);
     let ctl = Etcdctl::anonymous(&cluster.addresses());

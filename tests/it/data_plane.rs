@@ -1,18 +1,18 @@
-//! Leases and watches as Debian's `etcdctl` drives and prints them, on one member and on three.
+//! Tests of leases and watches through Debian's `etcdctl`, on clusters of one and three members.
 
 use crate::etcdctl::{Etcdctl, guard};
 use crate::harness::{Cluster, eventually};
 use std::time::Duration;
 
-/// What `etcdctl lease` ends with, whatever was wrong.
+/// Exit code of `etcdctl lease timetolive` and `etcdctl lease list` for any error.
 const BAD_CONNECTION: i32 = 2;
 
-/// What `etcdctl watch` ends with when the server has ended the watch.
+/// Exit code of `etcdctl watch` when the server cancels the watch.
 const INTERRUPTED: i32 = 5;
 
 const DENIED: &str = "etcdserver: permission denied";
 
-/// The id in `lease ID granted with TTL(…)`.
+/// Grants a lease and returns its id, parsed from `lease ID granted with TTL(…)`.
 #[track_caller]
 fn grant(ctl: &Etcdctl, ttl: u32) -> String {
     let answer = ctl.run(&format!("lease grant {ttl}"));
@@ -38,7 +38,7 @@ fn life_of_a_lease(members: usize) {
     let (granted, keys) = left.split_once(", remaining(").unwrap();
     assert_eq!(granted, format!("lease {lease} granted with TTL(60s)"));
     assert!(keys.ends_with("s), attached keys([foo other])\n"), "{keys}");
-    // One key of the lease is alice's to read, the other is not; none is hers to write.
+    // Alice may read only one of the lease's two keys, and may write neither.
     for line in [
         format!("lease timetolive {lease} --keys"),
         "lease list".to_owned(),
@@ -91,7 +91,7 @@ fn life_of_a_watch(members: usize) {
     root.run("put foo 3").says("OK\n");
     let ended = watch.ends();
     assert_eq!((ended.code, ended.stdout.as_str()), (INTERRUPTED, ""));
-    // This etcdctl does not say why; `api/tests/watches.rs` has the reason.
+    // This version of `etcdctl` does not print the cancel reason. `api/tests/watches.rs` checks it.
     assert_eq!(ended.stderr, "Error: watch is canceled by the server\n");
     let denied = alice.run("watch foo");
     assert_eq!((denied.code, denied.stdout.as_str()), (INTERRUPTED, ""));

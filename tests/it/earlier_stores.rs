@@ -1,16 +1,17 @@
-//! Stores that earlier versions wrote open whole.
+//! Tests that stores written by earlier versions open with all their data.
 
 use crate::etcdctl::Etcdctl;
 use crate::harness::Cluster;
 use std::process::Command;
 
-/// What two commits left when they were killed: 27 revisions, compacted up to the tenth, a lease, users and roles, authentication on.
+/// Each archive holds the data directory of an earlier build after a kill. It has 27 revisions compacted at revision
+/// 10, a lease, users and roles, and auth enabled.
 #[test]
 fn a_store_of_an_earlier_version_has_everything() {
     for archive in [
-        // Of commit `bebd25f`: every value in its row.
+        // Written by commit `bebd25f`, which stores every value inline in its row.
         "store-6.tar.gz",
-        // Of commit `aa7ba3c`: the journal has no marks.
+        // Written by commit `aa7ba3c`, whose write-ahead log (journal) has no generation markers.
         "store-7.tar.gz",
     ] {
         opens_whole(archive);
@@ -52,7 +53,8 @@ fn opens_whole(archive: &str) {
         alice
             .run(&value("last"))
             .refuses(1, "etcdserver: permission denied");
-        // Large values of the new form among those of the old one, and a store that was closed, or killed.
+        // Mix large values in the current format with those in the legacy format, then restart after a kill or a clean
+        // shutdown.
         root.run_with_input("put new", &"n".repeat(5_000 * start))
             .says("OK\n");
         root.run(&value("new"))

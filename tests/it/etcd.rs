@@ -1,5 +1,6 @@
-//! Debian's `etcd` (package `etcd-server`) as a child process: what this project claims to differ from, and to be like.
-//! Where it is not installed, whoever asks is told so and leaves its claims about etcd unchecked.
+//! Runs Debian's `etcd` (package `etcd-server`) as a child process, as the reference for compatibility tests.
+//!
+//! If etcd is not installed, tests print a notice and skip their assertions about etcd.
 
 use crate::client::{Client, block_on, refusal};
 use crate::harness::{eventually, free_port};
@@ -9,12 +10,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 use tempfile::TempDir;
 
-/// A release: major, minor, patch.
+/// Version of an etcd release: major, minor and patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(pub(crate) [u32; 3]);
 
 impl Version {
-    /// Reads `3.4.23`.
+    /// Parses a version such as `3.4.23`.
     pub(crate) fn parse(text: &str) -> Option<Version> {
         let mut numbers = text.trim().split('.').map(str::parse);
         let mut next = || numbers.next()?.ok();
@@ -22,7 +23,7 @@ impl Version {
         numbers.next().is_none().then_some(version)
     }
 
-    /// The version of the `etcd` on the path; `None`, and a line that says so, if there is none.
+    /// Returns the version of the `etcd` on `PATH`. Prints a notice and returns `None` if etcd is not installed.
     pub(crate) fn installed() -> Option<Version> {
         let Ok(output) = Command::new("etcd").arg("--version").output() else {
             eprintln!("no etcd is installed (Debian: etcd-server): what it answers is not checked");
@@ -35,8 +36,10 @@ impl Version {
         version
     }
 
-    /// Whether it is older than a change that came with each of `releases`, one for each line of releases (`3.4.42`,
-    /// `3.5.28`, `3.6.9`). A line without one is older if the first of `releases` is of a later line.
+    /// Whether this version predates a change that shipped in `releases`, which has one entry per minor series
+    /// (`3.4.42`, `3.5.28`, `3.6.9`).
+    ///
+    /// If `releases` has no entry for this version's series, the version must be older than every entry.
     pub(crate) fn is_before(self, releases: &[Version]) -> bool {
         let line = |version: Version| (version.0[0], version.0[1]);
         let own = releases
@@ -49,7 +52,7 @@ impl Version {
     }
 }
 
-/// A cluster of its own, without data. Killed when it is dropped.
+/// Running etcd cluster with a temporary data directory. Dropping it kills the processes.
 pub(crate) struct Etcd {
     members: Vec<Member>,
     directory: TempDir,
@@ -62,12 +65,12 @@ struct Member {
 }
 
 impl Etcd {
-    /// Starts one member whose data lies in [`crate::harness::scratch`], and waits until it serves.
+    /// Starts one member with its data in [`crate::harness::scratch`], and waits until it serves requests.
     pub(crate) fn start() -> Etcd {
         Etcd::start_in(crate::harness::scratch(), 1, &[])
     }
 
-    /// Starts `size` members whose data lies in `directory`, with `flags` of the caller's, and waits until all serve.
+    /// Starts `size` members with their data in `directory` and the extra `flags`, and waits until all serve requests.
     pub(crate) fn start_in(directory: TempDir, size: usize, flags: &[String]) -> Etcd {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
@@ -94,7 +97,8 @@ impl Etcd {
                     panic!("etcd ended with {status}:\n{}", etcd.log(at));
                 }
                 let client = Client::anonymous(&etcd.addresses()[at]);
-                // With auth on, nobody without a token is told more than that.
+                // With auth enabled, an anonymous read fails with `InvalidArgument` (3), which also shows that the
+                // member is up.
                 let refused = refusal(block_on(client.get("any")));
                 refused.is_none_or(|(code, _)| code == 3).then_some(())
             });
@@ -102,28 +106,28 @@ impl Etcd {
         etcd
     }
 
-    /// `host:port` of the first member, for clients.
+    /// Returns the client address (`host:port`) of the first member.
     pub(crate) fn address(&self) -> String {
         self.addresses().swap_remove(0)
     }
 
-    /// `host:port` of every member.
+    /// Returns the client address (`host:port`) of every member.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let address = |member: &Member| format!("127.0.0.1:{}", member.client_port);
         self.members.iter().map(address).collect()
     }
 
-    /// The numbers of its processes.
+    /// Returns the process ids of the members.
     pub(crate) fn processes(&self) -> Vec<u32> {
         self.members.iter().map(|m| m.child.id()).collect()
     }
 
-    /// Where the first member's data lies.
+    /// Returns the data directory of the first member.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.directory.path().join("etcd0.data")
     }
 
-    /// Ends the first member in order and starts it again. Gives when it was started.
+    /// Stops the first member with SIGTERM and starts it again. Returns the time at which the new process was spawned.
     pub(crate) fn restart(&mut self) -> Instant {
         let member = &mut self.members[0];
         let mut end = Command::new("kill");
@@ -140,7 +144,7 @@ impl Etcd {
     }
 }
 
-/// The program for member `at`, but for who else there is.
+/// Returns the command that starts member `at`, without `--initial-cluster`.
 fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Command {
     let client = format!("http://127.0.0.1:{client_port}");
     let peer = format!("http://127.0.0.1:{peer_port}");
@@ -168,7 +172,7 @@ fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Com
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // Errors are ignored because a process may have exited already.
         for member in &mut self.members {
             let _ = member.child.kill();
             let _ = member.child.wait();

@@ -1,11 +1,11 @@
-//! Debian's `etcdctl` (package `etcd-client`), a client that this project had no hand in.
+//! Wrapper around Debian's `etcdctl` (package `etcd-client`), which serves as an independent client.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// What it printed and how it ended.
+/// Exit code and output of one `etcdctl` invocation.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) code: i32,
@@ -14,7 +14,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// Claims success, and exactly this on standard output.
+    /// Asserts that the command succeeded and printed exactly `stdout`.
     #[track_caller]
     pub(crate) fn says(self, stdout: &str) {
         assert_eq!(
@@ -25,14 +25,14 @@ impl Answer {
         );
     }
 
-    /// Claims success, and this somewhere on standard output.
+    /// Asserts that the command succeeded and that its standard output contains `text`.
     #[track_caller]
     pub(crate) fn has(self, text: &str) {
         let has = self.code == 0 && self.stdout.contains(text);
         assert!(has, "{text:?} is not in {:?} {}", self.stdout, self.stderr);
     }
 
-    /// Claims exit code `code` and, as the last line on standard error, `Error: ` with this text.
+    /// Asserts that the exit code is `code` and that the last line of standard error is `Error: ` followed by `text`.
     #[track_caller]
     pub(crate) fn refuses(self, code: i32, text: &str) {
         let last = self.stderr.lines().last().unwrap_or_default();
@@ -45,7 +45,7 @@ impl Answer {
     }
 }
 
-/// `etcdctl` for one cluster and one user.
+/// Runner for `etcdctl` commands with fixed endpoints, user and flags.
 #[derive(Clone)]
 pub(crate) struct Etcdctl {
     endpoints: String,
@@ -54,7 +54,7 @@ pub(crate) struct Etcdctl {
 }
 
 impl Etcdctl {
-    /// Without credentials.
+    /// Creates a runner that sends no credentials.
     pub(crate) fn anonymous(endpoints: &str) -> Etcdctl {
         Etcdctl {
             endpoints: endpoints.to_owned(),
@@ -63,13 +63,13 @@ impl Etcdctl {
         }
     }
 
-    /// The same with these flags as well.
+    /// Adds the space-separated `flags` to every command.
     pub(crate) fn with_flags(mut self, flags: &str) -> Etcdctl {
         self.flags.extend(flags.split(' ').map(ToOwned::to_owned));
         self
     }
 
-    /// The same for other members.
+    /// Returns a copy of this runner that connects to `endpoints`.
     pub(crate) fn at(&self, endpoints: &str) -> Etcdctl {
         Etcdctl {
             endpoints: endpoints.to_owned(),
@@ -77,27 +77,27 @@ impl Etcdctl {
         }
     }
 
-    /// As `NAME:PASSWORD`.
+    /// Creates a runner that logs in as `user`, given as `NAME:PASSWORD`.
     pub(crate) fn user(endpoints: &str, user: &str) -> Etcdctl {
         Etcdctl::anonymous(endpoints).named(user)
     }
 
-    /// The same as `NAME:PASSWORD`.
+    /// Sets the user to log in as, given as `NAME:PASSWORD`.
     pub(crate) fn named(mut self, user: &str) -> Etcdctl {
         self.user = Some(user.to_owned());
         self
     }
 
-    /// Runs the words of `line`.
+    /// Runs `etcdctl` with the given whitespace-separated arguments, and waits for it to exit.
     pub(crate) fn run(&self, line: &str) -> Answer {
         self.run_with_input(line, "")
     }
 
-    /// Runs the words of `line` with `input` on standard input.
+    /// Runs `etcdctl` with the given arguments and `input` on standard input, and waits for it to exit.
     pub(crate) fn run_with_input(&self, line: &str, input: &str) -> Answer {
         use std::io::Write as _;
         let mut child = self.spawn(line);
-        // Most commands read nothing and may be gone already.
+        // A write error is ignored, because most commands read no input and may have exited already.
         let _ = child
             .stdin
             .take()
@@ -106,7 +106,7 @@ impl Etcdctl {
         end(child)
     }
 
-    /// Starts a command that goes on until it is dropped.
+    /// Starts a long-running command, such as `etcdctl watch` or `etcdctl lock`. Dropping the result kills the process.
     pub(crate) fn watch(&self, line: &str) -> Watching {
         let mut child = self.spawn(line);
         let stdout = child.stdout.take().expect("piped");
@@ -140,7 +140,7 @@ impl Etcdctl {
     }
 }
 
-/// Waits for the end.
+/// Waits for the process to exit and collects its output.
 fn end(child: Child) -> Answer {
     let output = child.wait_with_output().unwrap();
     Answer {
@@ -150,15 +150,14 @@ fn end(child: Child) -> Answer {
     }
 }
 
-/// A command that is still running.
+/// Background `etcdctl` process, which is killed on drop.
 pub(crate) struct Watching {
     child: Child,
-    /// Lines of standard output.
     told: mpsc::Receiver<String>,
 }
 
 impl Watching {
-    /// Claims that exactly this comes next on standard output.
+    /// Asserts that the next text on standard output is exactly `expected`.
     #[track_caller]
     pub(crate) fn tells(&mut self, expected: &str) {
         let mut told = String::new();
@@ -169,19 +168,19 @@ impl Watching {
         assert_eq!(told, expected);
     }
 
-    /// The next line on standard output.
+    /// Waits for the next line of standard output and returns it without trailing whitespace.
     #[track_caller]
     pub(crate) fn line(&mut self) -> String {
         let line = self.told.recv_timeout(Duration::from_secs(20));
         line.expect("a line").trim_end().to_owned()
     }
 
-    /// Whether it has printed anything by now, which is then gone.
+    /// Whether an unread line of output is available. Consumes that line.
     pub(crate) fn has_told(&mut self) -> bool {
         self.told.try_recv().is_ok()
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for the process to exit and returns its remaining output.
     pub(crate) fn ends(mut self) -> Answer {
         // The sender is dropped at the end of the output.
         let stdout = self.told.iter().collect();
@@ -198,19 +197,22 @@ impl Watching {
 
 impl Drop for Watching {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Sets up what most stories need: user `root` (password `rootpw`), and `alice` (`alicepw`) who may read `[foo, fop)`;
-/// then enables auth. Claims etcdctl's lines along the way.
+/// Creates the standard test users and enables auth, asserting the output of each command.
+///
+/// The users are `root` (password `rootpw`) and `alice` (password `alicepw`), who may read `[foo, fop)`. Returns
+/// runners for root and alice, in that order.
 pub(crate) fn guard(endpoints: &str) -> (Etcdctl, Etcdctl) {
     guard_as(&Etcdctl::anonymous(endpoints))
 }
 
-/// The same, by whoever `anyone` is while auth is off.
+/// Creates the standard test users, root and alice, and enables auth, using the endpoints and flags of the given
+/// runner.
 pub(crate) fn guard_as(anyone: &Etcdctl) -> (Etcdctl, Etcdctl) {
     anyone
         .run("user add root:rootpw")

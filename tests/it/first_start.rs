@@ -1,4 +1,5 @@
-//! The first start of a member in a cluster of several. It may have been there before, and lost its data.
+//! Tests of members that start with a missing or inconsistent data directory. A member without data may be new, or may
+//! have been part of the cluster and lost its data.
 
 use crate::etcdctl::Etcdctl;
 use crate::harness::{Cluster, Member, PATIENCE, eventually};
@@ -43,11 +44,11 @@ fn a_member_without_data_waits_for_a_majority_and_says_so() {
     );
     let refused = Etcdctl::anonymous(&address).run("get key");
     assert_ne!(refused.code, 0, "{}", refused.stdout);
-    // Again and again.
+    // The member keeps repeating the log line.
     waits(&cluster.members[0], 2);
     assert!(cluster.members[0].terminate().success());
     assert!(!cluster.members[0].data_dir.join("member.redb").exists());
-    // Two make a majority, and wait for each other no longer than it takes to ask.
+    // Two members are a quorum, so they start serving as soon as they have queried each other.
     for (member, starts) in [(0, 1), (1, 1), (2, 1)] {
         cluster.members[member].start();
         if member > 0 {
@@ -60,7 +61,7 @@ fn a_member_without_data_waits_for_a_majority_and_says_so() {
         .says("OK\n");
 }
 
-/// Those who know it are away at first.
+/// The peers that know the member are down when it restarts.
 #[test]
 fn a_member_that_has_lost_its_data_does_not_vote_before_others_can_say_so() {
     let mut cluster = Cluster::start(3, &[]);
@@ -84,7 +85,7 @@ fn a_member_that_has_lost_its_data_does_not_vote_before_others_can_say_so() {
     first.run("get key").says("key\nvalue\n");
 }
 
-/// As an operator may restore them.
+/// An operator can cause this state by restoring files from different backups.
 #[test]
 fn a_member_whose_files_are_of_different_moments_names_them() {
     let mut cluster = Cluster::start(1, &[]);

@@ -1,5 +1,5 @@
-//! Every row of the server's table of gates (`src/state/gate.rs`), asked by everybody of whom it speaks: nobody, somebody with a
-//! bad token, a user without rights, one with them, and an administrator.
+//! Tests every row of the server's access table (`src/state/gate.rs`) with every kind of caller: an anonymous caller, a
+//! caller with an invalid token, a user without permissions, a user with permissions, and an administrator.
 
 use crate::client::{Client, block_on};
 use crate::harness::Cluster;
@@ -9,13 +9,13 @@ use gatehouse::state::{CALLS, Who};
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
 
-/// The lease on which a key of alice's hangs.
+/// Id of the lease that is attached to a key in alice's range.
 const LEASE: i64 = 7;
 
-/// No member has this id.
+/// Member id that does not exist in the cluster.
 const NO_MEMBER: u64 = 1;
 
-/// Refusals that are a gate's, and none of the call's own.
+/// Errors that come from the access check, as opposed to the call itself.
 const REFUSALS: [(Code, &str); 3] = [
     (Code::InvalidArgument, "etcdserver: user name is empty"),
     (Code::Unauthenticated, "etcdserver: invalid auth token"),
@@ -46,7 +46,8 @@ fn everybody_is_answered_as_the_table_says() {
     });
 }
 
-/// The gate's refusal in an answer, if there is one. What the call itself has against its message comes after the gate.
+/// Returns the message of the access error in a response, if it has one. Other errors, such as an invalid argument,
+/// mean that the access check passed.
 fn refusal(answer: Result<(), Status>) -> Option<String> {
     let status = answer.err()?;
     let message = status.message().to_owned();
@@ -62,7 +63,7 @@ fn refusal(answer: Result<(), Status>) -> Option<String> {
         .then_some(message)
 }
 
-/// `root`, `alice` who may read and write everything under `a/`, and `bob` who may nothing.
+/// Creates the users `root`, `alice`, who may read and write every key under `a/`, and `bob`, who has no permissions.
 async fn set_up(anyone: &Client) {
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
@@ -94,7 +95,7 @@ async fn set_up(anyone: &Client) {
     anyone.role_grant_permission(grant).await.unwrap();
 }
 
-/// Puts back what the last call may have taken away: auth is on, and a key hangs on the lease.
+/// Restores the state that the previous call may have changed: auth is enabled, and a key is attached to the lease.
 async fn prepare(anyone: &Client) {
     anyone.auth_enable(pb::AuthEnableRequest {}).await.ok();
     let root = anyone.logged_in("root", "rootpw").await;
@@ -120,8 +121,8 @@ async fn bearer(anyone: &Client, who: Who) -> Client {
     }
 }
 
-/// Makes the call of this name. Where it asks for keys or names, they are alice's; a change of users, roles or members is one that
-/// cannot be made, so that who is let through changes nothing.
+/// Sends the RPC named `call`. Any key or user name that is read belongs to alice. Requests that change users, roles or
+/// members are built to fail, so that a caller who passes the access check changes nothing.
 async fn ask(client: &Client, call: &str, peer: &str) -> Result<(), Status> {
     match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" | "Watch" => {
@@ -199,7 +200,7 @@ async fn ask_for_keys(client: &Client, call: &str) -> Result<(), Status> {
     }
 }
 
-/// A watch is refused in an answer, in the words of a status.
+/// Creates a watch. The server denies a watch through `cancel_reason`, which this function converts to a status.
 async fn watch(client: &Client, range: pb::RangeRequest) -> Result<(), Status> {
     let create = pb::WatchCreateRequest {
         key: range.key,
@@ -241,7 +242,8 @@ async fn ask_for_lease(client: &Client, call: &str) -> Result<(), Status> {
     }
 }
 
-/// Alice's lease holds the lock and leads already, or nobody does: so nobody waits.
+/// Sends a Lock or Election call. No call blocks, because the lock and the leadership are either free or already held
+/// by alice's lease.
 async fn ask_for_turn(client: &Client, call: &str) -> Result<(), Status> {
     let name = || "a/turn".into();
     let leader = v3electionpb::LeaderKey {
@@ -279,7 +281,7 @@ async fn ask_for_turn(client: &Client, call: &str) -> Result<(), Status> {
             client.leader(question).await.map(drop)
         }
         "Observe" => {
-            // Somebody has to lead, or there is nothing to be told.
+            // Observe sends nothing until the election has a leader.
             client.campaign(campaign).await.ok();
             client.observe("a/turn").await?.message().await.map(drop)
         }

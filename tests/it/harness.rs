@@ -1,5 +1,5 @@
-//! Members as child processes, each with a directory, ports and a log of its own. Whatever a test starts is killed when
-//! the test ends, however it ends.
+//! Harness that runs members as child processes, each with its own data directory, ports and log. The processes are
+//! killed when the test ends, even if it panics.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -9,19 +9,18 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// How long anything that must happen may take before a test fails. Generous, for a machine that is busy otherwise.
+/// Maximum time that a test waits for an expected event. The value is generous to tolerate a loaded machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Pause between two looks.
 const GLANCE: Duration = Duration::from_millis(20);
 
-/// The line that says a member serves.
+/// Log message that a member writes when it starts serving clients.
 const READY: &str = "ready to serve client requests";
 
-/// Looks until `look` gives something.
+/// Polls a closure until it returns `Some`, and returns the value.
 ///
 /// # Panics
-/// After [`PATIENCE`], naming what was waited for.
+/// Panics after [`PATIENCE`] with a message that includes `what`.
 pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
@@ -33,14 +32,14 @@ pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> 
     }
 }
 
-/// A loopback port that nobody uses. Taken below the range from which the system draws ports for outgoing connections, so
-/// that none of those can come in between.
+/// Returns an unused loopback port. The port is below the ephemeral range, so an outgoing connection cannot take it
+/// before the test binds it.
 pub(crate) fn free_port() -> u16 {
     const FIRST: u16 = 12_000;
     const COUNT: u16 = 18_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
     loop {
-        // Two runs at the same time start at different places.
+        // The process id makes concurrent test runs start at different ports.
         let start = u16::try_from(std::process::id() % u32::from(COUNT)).unwrap();
         let step = NEXT.fetch_add(1, Ordering::Relaxed);
         let port = FIRST + start.wrapping_add(step) % COUNT;
@@ -50,8 +49,8 @@ pub(crate) fn free_port() -> u16 {
     }
 }
 
-/// A directory for data that nobody needs for longer than a test: in memory where the system has a place for that, since
-/// what matters to a test that keeps both its servers waiting for the disk is what they answer.
+/// Creates a temporary directory, in memory (`/dev/shm`) if possible. It is meant for tests that check only responses
+/// and would otherwise spend their time waiting for the disk.
 pub(crate) fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     let made = if memory.is_dir() {
@@ -62,7 +61,7 @@ pub(crate) fn scratch() -> TempDir {
     made.unwrap()
 }
 
-/// The server's program, in an environment without `ETCD_*`.
+/// Returns a command for the server binary, with all `ETCD*` variables removed from its environment.
 pub(crate) fn gatehouse() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse"));
     for (name, _) in std::env::vars() {
@@ -74,7 +73,7 @@ pub(crate) fn gatehouse() -> Command {
     command
 }
 
-/// Runs the program to its end, which must come.
+/// Runs `command` until it exits and returns its output. Panics if it is still running after `PATIENCE`.
 pub(crate) fn run_to_end(mut command: Command) -> Output {
     let mut child = command
         .stdout(Stdio::piped())
@@ -86,7 +85,8 @@ pub(crate) fn run_to_end(mut command: Command) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// What a process takes of the machine's memory, bytes.
+/// Returns a memory figure of a process in bytes. The second argument names a field of `/proc/PID/status`, such as
+/// `VmRSS`.
 pub(crate) fn memory_bytes(process: u32, which: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
     let line = status
@@ -99,7 +99,7 @@ pub(crate) fn memory_bytes(process: u32, which: &str) -> u64 {
 struct Ended<'a>(&'a mut Child);
 
 impl Ended<'_> {
-    /// `None` if the child had to be killed.
+    /// Waits for the child to exit. After `PATIENCE`, kills the child and returns `None`.
     fn wait(&mut self) -> Option<ExitStatus> {
         let start = Instant::now();
         while start.elapsed() < PATIENCE {
@@ -113,7 +113,7 @@ impl Ended<'_> {
     }
 }
 
-/// One member.
+/// Gatehouse member that runs as a child process and can be stopped and restarted.
 pub(crate) struct Member {
     name: String,
     /// `http` or `https`.
@@ -121,46 +121,46 @@ pub(crate) struct Member {
     client_port: u16,
     peer_port: u16,
     pub(crate) flags: Vec<String>,
-    /// What its environment has besides the test's own.
+    /// Environment variables that the member gets in addition to those of the test process.
     pub(crate) environment: Vec<(&'static str, String)>,
     directory: PathBuf,
-    /// Where its data lies.
+    /// Data directory of the member.
     pub(crate) data_dir: PathBuf,
     child: Option<Child>,
 }
 
 impl Member {
-    /// `host:port` for clients.
+    /// Returns the client address as `host:port`.
     pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
     }
 
-    /// Where clients reach it.
+    /// Returns the URL on which the member serves clients.
     pub(crate) fn client_url(&self) -> String {
         format!("{}://{}", self.scheme, self.address())
     }
 
-    /// Its name.
+    /// Returns the member's name.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where other members reach it.
+    /// Returns the URL on which the member serves its peers.
     pub(crate) fn peer_url(&self) -> String {
         format!("{}://127.0.0.1:{}", self.scheme, self.peer_port)
     }
 
-    /// The number of its process.
+    /// Returns the process id of the running member.
     pub(crate) fn process(&self) -> u32 {
         self.child.as_ref().expect("runs").id()
     }
 
-    /// What it takes of the machine's memory, bytes: `VmRSS` now, `VmHWM` at most since its start.
+    /// Returns the member's memory use in bytes: `VmRSS` for the current value, `VmHWM` for the peak since it started.
     pub(crate) fn memory_bytes(&self, which: &str) -> u64 {
         memory_bytes(self.process(), which)
     }
 
-    /// Everything it has logged, over all its starts.
+    /// Returns the member's log output from all its starts.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.log_path()).unwrap_or_default()
     }
@@ -169,7 +169,7 @@ impl Member {
         self.directory.join(format!("{}.log", self.name))
     }
 
-    /// The program with all its flags, not started.
+    /// Returns the command that starts this member, with all its flags.
     pub(crate) fn command(&self) -> Command {
         let mut command = gatehouse();
         let scheme = self.scheme;
@@ -188,12 +188,12 @@ impl Member {
         command
     }
 
-    /// Starts it, without waiting.
+    /// Starts the member without waiting for it to become ready.
     pub(crate) fn start(&mut self) {
         self.start_as(self.command());
     }
 
-    /// The same with another command, which has to give it the same ports.
+    /// Starts the member with a custom command, which must use the member's ports.
     pub(crate) fn start_as(&mut self, mut command: Command) {
         assert!(self.child.is_none(), "{} runs already", self.name);
         let log = File::options()
@@ -205,7 +205,7 @@ impl Member {
         self.child = Some(child);
     }
 
-    /// Has it join the cluster that `list` (as `--initial-cluster`) names, or create it.
+    /// Sets `--initial-cluster-state` to `state` and `--initial-cluster` to `list` for the next start.
     pub(crate) fn belongs_to(&mut self, state: &str, list: &str) {
         self.flags
             .retain(|flag| !flag.starts_with("--initial-cluster"));
@@ -213,13 +213,14 @@ impl Member {
         self.flags.push(format!("--initial-cluster-state={state}"));
     }
 
-    /// Waits until it has ended by itself, and gives how.
+    /// Waits for the member to exit on its own, and returns its exit status.
     pub(crate) fn ends(&mut self) -> ExitStatus {
         let mut child = self.child.take().expect("runs");
         Ended(&mut child).wait().expect("it ends by itself")
     }
 
-    /// Waits until its latest start serves clients. `starts` counts them.
+    /// Waits until the member has logged that it is ready `starts` times. The log spans restarts, so pass 1 after the
+    /// first start, 2 after the second, and so on.
     pub(crate) fn serves(&mut self, starts: usize) {
         let child = self.child.as_mut().expect("started");
         let log = self.directory.join(format!("{}.log", self.name));
@@ -232,14 +233,14 @@ impl Member {
         });
     }
 
-    /// SIGKILL, as a crash.
+    /// Kills the member with SIGKILL to simulate a crash.
     pub(crate) fn kill(&mut self) {
         let mut child = self.child.take().expect("runs");
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
-    /// SIGTERM, and how it ends.
+    /// Stops the member with SIGTERM and returns its exit status.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
         let mut child = self.child.take().expect("runs");
         let sent = Command::new("kill")
@@ -257,7 +258,7 @@ impl Member {
 impl Drop for Member {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended already; then there is nothing to do.
+            // Errors are ignored because the process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -267,15 +268,15 @@ impl Drop for Member {
     }
 }
 
-/// Members of one cluster in a temporary directory.
+/// Gatehouse cluster whose members keep their data and logs in one temporary directory.
 pub(crate) struct Cluster {
-    /// In the order of their names `m0`, `m1`, …
+    /// Members in the order of their names `m0`, `m1`, …
     pub(crate) members: Vec<Member>,
     directory: TempDir,
 }
 
 impl Cluster {
-    /// Starts `size` members, each with `flags`, and waits until all serve.
+    /// Starts `size` members, each with `flags`, and waits until all are ready.
     pub(crate) fn start(size: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::prepare(size, flags);
         for member in &mut cluster.members {
@@ -287,7 +288,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts one member whose data lies in [`scratch`], and waits until it serves.
+    /// Starts one member with its data in [`scratch`], and waits until it is ready.
     pub(crate) fn start_in_memory(flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::prepare_in(scratch(), 1, flags);
         cluster.members[0].start();
@@ -295,12 +296,12 @@ impl Cluster {
         cluster
     }
 
-    /// Members that are not started yet.
+    /// Configures `size` members, each with `flags`, without starting them.
     pub(crate) fn prepare(size: usize, flags: &[&str]) -> Cluster {
         Cluster::prepare_in(TempDir::new().unwrap(), size, flags)
     }
 
-    /// The same, reached over TLS.
+    /// Configures `size` members with `https` client and peer URLs, without starting them.
     pub(crate) fn prepare_secured(size: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::prepare(size, flags);
         for member in &mut cluster.members {
@@ -312,7 +313,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts `size` members that are reached over TLS, and waits until all serve.
+    /// Starts `size` members with `https` client and peer URLs, and waits until all are ready.
     pub(crate) fn start_secured(size: usize, flags: &[String]) -> Cluster {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let mut cluster = Cluster::prepare_secured(size, &flags);
@@ -325,7 +326,7 @@ impl Cluster {
         cluster
     }
 
-    /// Where clients reach all members, comma-separated.
+    /// Returns the client URLs of all members, separated by commas.
     pub(crate) fn client_urls(&self) -> String {
         let urls: Vec<String> = self.members.iter().map(Member::client_url).collect();
         urls.join(",")
@@ -357,12 +358,12 @@ impl Cluster {
         }
     }
 
-    /// Where all members keep data and logs.
+    /// Returns the directory that holds the data and logs of all members.
     pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// All addresses, comma-separated.
+    /// Returns the client addresses of all members, separated by commas.
     pub(crate) fn addresses(&self) -> String {
         self.members
             .iter()

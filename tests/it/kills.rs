@@ -1,7 +1,7 @@
-//! Members are killed (`SIGKILL`) again and again, also all at once, while others write and change who may do what: whatever was
-//! acknowledged is there in the end, and all members agree.
+//! Stress test that repeatedly kills members with `SIGKILL`, sometimes all at once, while clients write keys and add
+//! roles. Every acknowledged change must survive, and all members must agree at the end.
 //!
-//! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` goes on for longer, and says what it did.
+//! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` runs for longer and prints a summary.
 
 use crate::client::{Client, block_on};
 use crate::cluster::{agree, holds, persistent, write_until};
@@ -13,14 +13,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How long members are killed for, unless the environment says otherwise.
+/// Duration of the kill loop, unless `GATEHOUSE_KILLS_SECONDS` is set.
 const SECONDS: u64 = 5;
 
-/// How long a member stays away, and how long all are there.
+/// Time that a killed member stays down.
 const AWAY: Duration = Duration::from_millis(100);
+/// Time for which all members run between two kills.
 const TOGETHER: Duration = Duration::from_millis(600);
 
-/// Adds roles until told to stop; gives those whose addition was acknowledged.
+/// Adds roles until `stop` is set, and returns the roles whose creation was acknowledged.
 async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) -> BTreeSet<String> {
     let mut added = BTreeSet::new();
     for number in 0.. {
@@ -68,7 +69,7 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
         let (mut kills, start) = (0, Instant::now());
         while start.elapsed().as_secs() < seconds {
             tokio::time::sleep(TOGETHER).await;
-            // One after the other, and every fourth time all of them.
+            // Kill one member at a time in rotation, and all three in every fourth round.
             let struck = if kills % 4 == 3 {
                 0..3
             } else {
@@ -79,7 +80,7 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
             struck.for_each(|at| cluster.members[at].start());
             kills += 1;
         }
-        // The cluster must work again, not only come up.
+        // The cluster must accept writes again; restarting is not enough.
         let before = acknowledged.lock().unwrap().len();
         persistent("a write after the last kill", async || {
             let more = acknowledged.lock().unwrap().len() > before;

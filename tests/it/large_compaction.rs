@@ -1,4 +1,4 @@
-//! A compaction of many versions runs beside other requests, and survives a crash.
+//! Tests that a compaction of many key versions runs concurrently with other requests and survives a crash.
 
 use crate::client::{Client, block_on};
 use crate::harness::{Cluster, eventually};
@@ -7,10 +7,11 @@ use gatehouse::pb::etcdserverpb as pb;
 const KEYS: i64 = 100;
 const ROUNDS: i64 = 500;
 
-/// More than the keys take with one version each, and a small part of what they take with all.
+/// Upper bound on the store size after compaction. It exceeds the size of one version of each key, and is a small
+/// fraction of the size of all versions.
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
-/// Overwrites all keys again and again, at most until the quota is reached, and returns the last revision.
+/// Overwrites all keys `ROUNDS` times, or until the quota is reached, and returns the last revision.
 async fn overwrite(client: &Client) -> i64 {
     let put = |key| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {

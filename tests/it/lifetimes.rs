@@ -1,4 +1,4 @@
-//! How long tokens live, on a real clock.
+//! Tests of simple token expiry on the real clock.
 
 use crate::client::{Client, block_on, refusal};
 use crate::etcdctl::guard;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 const TTL: Duration = Duration::from_secs(1);
 
-/// Logins before the test gives up on the machine.
+/// Maximum number of attempts before the test concludes that the machine is too slow.
 const ATTEMPTS_MAX: u32 = 10;
 
 const FLAGS: [&str; 3] = [
@@ -16,8 +16,9 @@ const FLAGS: [&str; 3] = [
     "--heartbeat-interval=50",
 ];
 
-/// Uses the token every tenth of a lifetime for `spell`, on all members in turn. A machine that is busy otherwise may stop
-/// us for longer than a token lives, which proves nothing: then false.
+/// Uses the token every tenth of its TTL for the given duration, on each member in turn.
+///
+/// Returns `false` if a loaded machine stalled the test for nearly a whole TTL, which makes the attempt inconclusive.
 async fn use_for(spell: Duration, clients: &[Client]) -> bool {
     let (start, mut last) = (Instant::now(), Instant::now());
     for client in clients.iter().cycle() {
@@ -35,7 +36,7 @@ async fn use_for(spell: Duration, clients: &[Client]) -> bool {
     true
 }
 
-/// Asks until the token is refused; how long that took.
+/// Sends a read after every `pause` until the token is rejected, and returns the elapsed time.
 async fn until_dead(client: &Client, pause: Duration) -> Duration {
     let start = Instant::now();
     loop {
@@ -64,7 +65,7 @@ fn a_token_lives_in_use_on_any_member_and_dies_when_idle() {
                 .map(|client| client.presenting("token", &token))
                 .collect();
             if use_for(3 * TTL, &alice).await {
-                // Each question is a use, so they come far apart.
+                // Each read refreshes the token, so the reads must be more than one TTL apart.
                 assert!(until_dead(&alice[1], 2 * TTL).await >= TTL);
                 return;
             }
@@ -86,7 +87,7 @@ fn a_restart_keeps_tokens_and_does_not_make_them_immortal() {
     cluster.members[0].start();
     cluster.members[0].serves(2);
     block_on(async {
-        // A new leader gives every token the full time again.
+        // A new leader resets the TTL of every token.
         let alice = Client::anonymous(&address).presenting("token", &token);
         assert_eq!(alice.get("foo").await.unwrap(), None);
         until_dead(&alice, Duration::from_secs(6)).await;

@@ -1,179 +1,181 @@
-//! Stories over real sockets: the server's program, driven as users drive it. Simulation builds have no sockets, so
-//! theirs holds the rules of tidiness only; the stories run with `cargo test-real`.
+//! Integration tests that run the server binary on real sockets and drive it as users do.
+//!
+//! The simulation build has no sockets, so it contains only the `tidy` checks. Run the other tests with `cargo
+//! test-real`.
 
 #![cfg_attr(
     not(simulated),
     expect(clippy::unwrap_used, reason = "a story that cannot go on fails")
 )]
 
-/// The rules of ARCHITECTURE.md that a text search can check.
+/// Checks of the rules in ARCHITECTURE.md that a text search can verify.
 mod tidy;
 
-/// Starts, kills and restarts members.
+/// Harness that starts, kills and restarts members.
 #[cfg(not(simulated))]
 mod harness;
 
-/// Runs Debian's `etcdctl`.
+/// Wrapper around Debian's `etcdctl`.
 #[cfg(not(simulated))]
 mod etcdctl;
 
-/// Runs Debian's `etcd`.
+/// Wrapper that runs Debian's `etcd` as a child process.
 #[cfg(not(simulated))]
 #[expect(dead_code, reason = "the comparison of speeds needs more of it")]
 mod etcd;
 
-/// Chance that is the same every time.
+/// Seeded random number generator.
 #[cfg(not(simulated))]
 mod rng;
 
-/// Calls a member over gRPC, for what `etcdctl` cannot say.
+/// Raw gRPC client for requests that `etcdctl` cannot send.
 #[cfg(not(simulated))]
 mod client;
 
-/// What the program accepts and refuses to start with.
+/// Tests of command-line validation, startup errors and exit codes.
 #[cfg(not(simulated))]
 mod command_line;
 
-/// Members started as etcd is: by flags, variables and files that others have written for it.
+/// Tests that start members with flags, environment variables and configuration files written for etcd.
 #[cfg(not(simulated))]
 mod starts;
 
-/// Users, roles, logins and refusals, as an operator sees them.
+/// Tests of users, roles, logins and permission errors through `etcdctl`.
 #[cfg(not(simulated))]
 mod permissions;
 
-/// Who may make which call.
+/// Tests of the access rule of every RPC, with every kind of caller.
 #[cfg(not(simulated))]
 mod gates;
 
-/// Signed tokens.
+/// Tests of JWT authentication.
 #[cfg(not(simulated))]
 mod signed_tokens;
 
-/// TLS.
+/// Tests of TLS and of client certificate authentication.
 #[cfg(not(simulated))]
 mod certificates;
 
-/// Who the members are.
+/// Tests of listing, adding, promoting and removing members.
 #[cfg(not(simulated))]
 mod members;
 
-/// What operators do with a cluster that runs.
+/// Tests of leader transfer, downgrade, defragmentation and alarms.
 #[cfg(not(simulated))]
 mod maintenance;
 
-/// What operators type, at members of every kind.
+/// Tests of common `etcdctl` operator commands on clusters that use JWTs or TLS.
 #[cfg(not(simulated))]
 mod operators;
 
-/// Leases and watches.
+/// Tests of leases and watches through `etcdctl`.
 #[cfg(not(simulated))]
 mod data_plane;
 
-/// What is asked without gRPC.
+/// Tests of the HTTP endpoints: JSON gateway, WebSockets, health checks and metrics.
 #[cfg(not(simulated))]
 mod http;
 
-/// Etcd's v2 API.
+/// Tests of etcd's v2 API.
 #[cfg(not(simulated))]
 mod v2;
 
-/// Locks and elections.
+/// Tests of the Lock and Election services.
 #[cfg(not(simulated))]
 mod queues;
 
-/// Codes and texts that only a raw client sees: tokens, passwords, malformed requests.
+/// Tests of the gRPC status codes and messages for bad tokens, bad passwords and malformed requests.
 #[cfg(not(simulated))]
 mod protocol;
 
-/// Messages that nobody with good intentions sends.
+/// Fuzz tests that send malformed gRPC messages and tokens.
 #[cfg(not(simulated))]
 mod hostile;
 
-/// Work goes on while admins change what does not concern it.
+/// Test that auth changes neither fail nor stall the requests of unaffected users.
 #[cfg(not(simulated))]
 mod strangers;
 
-/// How long tokens live.
+/// Tests of simple token expiry.
 #[cfg(not(simulated))]
 mod lifetimes;
 
-/// Three members: crashes lose nothing, and members agree.
+/// Tests of durability and consistency on a three-member cluster.
 #[cfg(not(simulated))]
 mod cluster;
 
-/// Quotas, alarms and full disks.
+/// Tests of the storage quota, the `NOSPACE` alarm and full disks.
 #[cfg(not(simulated))]
 mod space;
 
-/// What is forgotten without anybody asking for it.
+/// Test of automatic compaction.
 #[cfg(not(simulated))]
 mod compaction;
 
-/// Compactions of many versions.
+/// Tests of compactions that remove many key versions.
 #[cfg(not(simulated))]
 mod large_compaction;
 
-/// Members that are far apart or have little bandwidth.
+/// Tests of clusters with high latency or low bandwidth between members.
 #[cfg(not(simulated))]
 mod slow_links;
 
-/// What systemd hears of a member.
+/// Test of the readiness and shutdown notifications to systemd.
 #[cfg(not(simulated))]
 mod service;
 
-/// Members that have no data, or not all of it.
+/// Tests of members that start with a missing or inconsistent data directory.
 #[cfg(not(simulated))]
 mod first_start;
 
-/// Members that are called while they restart or join.
+/// Tests of requests that arrive while a member restarts or joins.
 #[cfg(not(simulated))]
 mod startup;
 
-/// Progress notifications and keep-alives on shared streams.
+/// Tests of progress notifications and keep-alives on shared streams.
 #[cfg(not(simulated))]
 mod streams;
 
-/// Stores that earlier versions wrote.
+/// Test that stores written by earlier versions can be opened.
 #[cfg(not(simulated))]
 mod earlier_stores;
 
-/// Members of different age in one cluster.
+/// Tests of rolling upgrades and mixed-version clusters.
 #[cfg(not(simulated))]
 mod upgrades;
 
-/// Backups, and new clusters made from them.
+/// Tests of backup and restore.
 #[cfg(not(simulated))]
 mod backup;
 
-/// Data that comes from etcd.
+/// Tests of migrating data from and to etcd through snapshots.
 #[cfg(not(simulated))]
 mod moving;
 
-/// What bbolt says of snapshots.
+/// Test that validates snapshots with `bbolt check`.
 #[cfg(not(simulated))]
 mod soundness;
 
-/// Keys copied from one cluster to another.
+/// Tests of `gatehouse mirror`, which copies keys from one cluster to another.
 #[cfg(not(simulated))]
 mod mirror;
 
-/// Members whose data differs.
+/// Test of corruption detection between members.
 #[cfg(not(simulated))]
 mod corruption;
 
-/// Members are killed again and again.
+/// Stress test that repeatedly kills members.
 #[cfg(not(simulated))]
 mod kills;
 
-/// No password and no token in logs or on disk.
+/// Test that no password or token is written to logs or to disk.
 #[cfg(not(simulated))]
 mod secrets;
 
-/// Every row of `docs/differences.md`, asked of the server, and of etcd where it is installed.
+/// Checks of every row of `docs/differences.md` against Gatehouse and, if it is installed, etcd.
 #[cfg(not(simulated))]
 mod differences;
 
-/// Random calls to the server and to etcd: no difference but those of `docs/differences.md`.
+/// Differential test: Gatehouse and etcd must answer random calls alike, except as `docs/differences.md` lists.
 #[cfg(not(simulated))]
 mod differential;

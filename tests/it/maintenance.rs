@@ -1,4 +1,4 @@
-//! What operators do with a cluster that runs.
+//! Tests of the Maintenance service: leader transfer, downgrade, defragmentation and alarms.
 
 use crate::client::{Client, block_on, refusal};
 use crate::cluster::leader;
@@ -9,7 +9,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 use std::time::Duration;
 
-/// The id of the member that a client talks to.
+/// Returns the id of the member that `client` is connected to.
 async fn own_id(client: &Client) -> u64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
     status.header.expect("answers carry a header").member_id
@@ -87,7 +87,7 @@ fn no_version_is_low_enough_for_a_downgrade() {
 
 #[test]
 fn one_defragmentation_gives_back_the_room_of_large_values() {
-    // The values that stay fill the gap of the others exactly, leave some of it, or do not all fit.
+    // The live values fill the space of the compacted ones exactly, leave part of it free, or do not all fit.
     for bytes in [100_000, 70_000, 130_000] {
         let cluster = Cluster::start(1, &["--snapshot-count=4"]);
         let member = &cluster.members[0];
@@ -134,14 +134,14 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
     root.run("del gone").says("1\n");
     root.run("compaction 92").says("compacted revision 92\n");
     let before = size();
-    // Ever later, until one comes too late.
+    // Kill the member later in each round, until the defragmentation finishes before the kill.
     let mut starts = 1;
     for pause in (0..).map(|step| Duration::from_millis(step * step * 5)) {
         let mut defragment = root.watch("defrag");
         std::thread::sleep(pause);
         let done = defragment.has_told();
         cluster.members[0].kill();
-        // It would ask the restarted member, and leave little to do for the next round.
+        // Otherwise `etcdctl` would retry on the restarted member and leave little work for the next round.
         drop(defragment);
         cluster.members[0].start();
         starts += 1;
@@ -161,8 +161,10 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
     root.run("get last").says(&format!("last\n{starts}\n"));
 }
 
-/// Raises and ends alarms, one after the other, and gives what is listed in each answer; then whether answers have a header: of
-/// Defragment, and of MoveLeader, where a member that is alone hands leadership to itself.
+/// Activates and deactivates a series of alarms, and returns the member ids listed in each response.
+///
+/// Also returns whether the responses to Defragment and to MoveLeader have a header. In the MoveLeader call, the only
+/// member transfers leadership to itself.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let client = Client::anonymous(address);
@@ -171,7 +173,7 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
         (Activate, 0),
         (Activate, 77),
         (Activate, 77),
-        // Whoever is named, all are listed.
+        // Get lists all alarms, regardless of the member id in the request.
         (Get, 0),
         (Get, 77),
         (Deactivate, 78),
@@ -225,7 +227,7 @@ fn an_alarm_may_be_about_anybody_and_some_answers_have_no_header() {
     if Version::installed().is_some() {
         let etcd = Etcd::start();
         let (mut theirs, headers) = block_on(alarms_and_headers(&etcd.address()));
-        // It lists them in any order.
+        // etcd lists alarms in arbitrary order.
         theirs
             .iter_mut()
             .for_each(|members| members.sort_unstable());

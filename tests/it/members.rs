@@ -1,11 +1,11 @@
-//! Who the members are, and how they come and go, as `etcdctl member` has it.
+//! Tests of listing, adding, promoting and removing members with `etcdctl member`.
 
 use crate::client::{Client, block_on};
 use crate::cluster::agree;
 use crate::etcdctl::{Etcdctl, guard};
 use crate::harness::{Cluster, Member, eventually};
 
-/// The rows of `member list` without the ids, in the order of names.
+/// Returns the rows of `member list` without the ids, sorted.
 fn listed(etcdctl: &Etcdctl) -> Vec<String> {
     let answer = etcdctl.run("member list");
     let row = |line: &str| line.split_once(", ").map(|(_, row)| row.to_owned());
@@ -14,7 +14,7 @@ fn listed(etcdctl: &Etcdctl) -> Vec<String> {
     rows
 }
 
-/// How a member that has started is listed.
+/// Returns the expected `member list` row, without the id, for a started voting member.
 fn started(member: &Member) -> String {
     let (name, peer, client) = (member.name(), member.peer_url(), member.address());
     format!("started, {name}, {peer}, http://{client}, false")
@@ -26,7 +26,7 @@ fn every_member_lists_all(size: usize) {
     let expected: Vec<String> = cluster.members.iter().map(started).collect();
     for member in &cluster.members {
         let etcdctl = Etcdctl::anonymous(&member.address());
-        // A member answers from what it knows itself, and may hear of the others a moment later.
+        // A member answers from its local state, which may not yet show that the others have started.
         eventually("all members in the list", || {
             (listed(&etcdctl) == expected).then_some(())
         });
@@ -47,7 +47,8 @@ fn three_members_list_each_other_for_whoever_has_a_name() {
     every_member_lists_all(3);
 }
 
-/// A cluster of one among `size` members that are prepared, and its list for `--initial-cluster`.
+/// Prepares `size` members and starts only the first, as a single-member cluster. Also returns its `--initial-cluster`
+/// value.
 fn alone(size: usize) -> (Cluster, String) {
     let mut cluster = Cluster::prepare(size, &["--bcrypt-cost=4"]);
     let first = &mut cluster.members[0];
@@ -58,12 +59,13 @@ fn alone(size: usize) -> (Cluster, String) {
     (cluster, list)
 }
 
-/// The member as `--initial-cluster` names it.
+/// Returns the member's entry in `--initial-cluster`: `name=peer-url`.
 fn named(member: &Member) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
-/// Adds a member as `how` says, starts it, and waits until it serves. `list` grows by it.
+/// Adds a member with the given extra `member add` flags, starts it and waits until it is ready. Appends its entry to
+/// `list`.
 fn join(etcdctl: &Etcdctl, member: &mut Member, how: &str, list: &mut String) {
     let line = format!(
         "member add {} --peer-urls={} {how}",
@@ -78,7 +80,8 @@ fn join(etcdctl: &Etcdctl, member: &mut Member, how: &str, list: &mut String) {
     member.serves(1);
 }
 
-/// Runs `line` until it succeeds: etcd, too, refuses a change while members come or have not caught up.
+/// Retries `line` until it succeeds, and returns its output. Like etcd, Gatehouse rejects a membership change while
+/// members are joining or lagging.
 fn succeeds(etcdctl: &Etcdctl, line: &str) -> String {
     eventually(line, || {
         let answer = etcdctl.run(line);
@@ -86,7 +89,7 @@ fn succeeds(etcdctl: &Etcdctl, line: &str) -> String {
     })
 }
 
-/// The id under which a member is listed.
+/// Returns the id that `member list` shows for `member`.
 fn id_of(etcdctl: &Etcdctl, member: &Member) -> String {
     let url = member.peer_url();
     let list = etcdctl.run("member list").stdout;
@@ -124,7 +127,7 @@ fn a_cluster_grows_by_learners_and_voters_and_shrinks_again() {
     first.run("put after 2").says("OK\n");
     last.run("get after").says("after\n2\n");
 
-    // The first has led all the time. It says goodbye, and the others go on without it.
+    // The first member has been the leader so far. It exits when it is removed, and the others continue.
     let id = id_of(&last, &cluster.members[0]);
     succeeds(&last, &format!("member remove {id}"));
     assert!(cluster.members[0].ends().success());
@@ -139,7 +142,7 @@ fn a_cluster_grows_by_learners_and_voters_and_shrinks_again() {
     let kept = "etcdserver: re-configuration failed due to not enough started members";
     last.run(&format!("member remove {id}")).refuses(1, kept);
 
-    // Neither a restart nor its flags make a member of another cluster or of one that is gone.
+    // A restart with different flags does not move a member to another cluster, and a removed member stays removed.
     cluster.members[2].kill();
     let today = named(&cluster.members[2]);
     cluster.members[2].belongs_to("new", &today);
@@ -170,7 +173,7 @@ fn a_dead_member_is_replaced_and_learns_that_it_is_gone() {
     let dead = id_of(&root, &cluster.members[2]);
     let url = cluster.members[3].peer_url();
 
-    // Who may not change the members learns nothing of them.
+    // A caller without permission gets an auth error, which reveals nothing about the cluster's health or members.
     let add = format!("member add m3 --peer-urls={url}");
     for line in [add.as_str(), &format!("member remove {dead}")] {
         alice.run(line).refuses(1, "etcdserver: permission denied");
@@ -191,7 +194,7 @@ fn a_dead_member_is_replaced_and_learns_that_it_is_gone() {
     let newest = Etcdctl::user(&cluster.members[3].address(), "root:rootpw");
     newest.run("get foo").says("foo\n1\n");
 
-    // Nobody has told the dead one; it hears of it when it comes back.
+    // The dead member missed its removal, and learns of it when it restarts.
     cluster.members[2].start();
     assert!(cluster.members[2].ends().success());
 }
@@ -220,7 +223,7 @@ fn a_member_that_comes_after_a_compaction_is_like_the_others() {
     root.run("compaction 5").says("compacted revision 5\n");
     join(&root, &mut cluster.members[1], "", &mut list);
     join(&root, &mut cluster.members[2], "--learner", &mut list);
-    // The first one leads, and the second one passes on what it is asked.
+    // The first member is the leader, so the second one forwards the request.
     let follower = root.at(&cluster.members[1].address());
     let promote = format!("member promote {}", id_of(&root, &cluster.members[2]));
     alice
@@ -241,8 +244,8 @@ fn a_member_that_comes_after_a_compaction_is_like_the_others() {
         .refuses(1, "etcdserver: mvcc: required revision has been compacted");
 }
 
-/// What it has promised is gone with its data; as the one that it was, it would help to elect somebody who lacks what clients
-/// were told is written.
+/// The member's votes and acknowledged entries are lost with its data. Under its old identity, it could help elect a
+/// leader that lacks acknowledged writes.
 #[test]
 fn a_member_whose_data_is_gone_does_not_pass_for_the_one_it_was() {
     let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
@@ -305,7 +308,7 @@ fn what_one_member_lets_in_reaches_all() {
     for member in &mut cluster.members[..2] {
         member.serves(1);
     }
-    // Whoever leads. The last member hears of it when it starts.
+    // The write must succeed with either member as the leader. The last member receives the entry when it starts.
     let clients: Vec<Client> = cluster
         .members
         .iter()

@@ -1,4 +1,5 @@
-//! `gatehouse mirror`: keys of one cluster in another one, whoever is killed meanwhile.
+//! Tests of `gatehouse mirror`, which copies keys from one cluster to another, including kills of either cluster or the
+//! mirror.
 
 use crate::backup::restore;
 use crate::client::{Client, block_on};
@@ -16,14 +17,14 @@ use tempfile::TempDir;
 
 const ROOT: &str = "--user=root:rootpw";
 
-/// The program at work.
+/// Running `gatehouse mirror` process, which is killed on drop.
 struct Mirror {
     directory: TempDir,
     child: Child,
 }
 
 impl Mirror {
-    /// Copies from one `http` address to another one.
+    /// Starts mirroring between two `host:port` addresses, without TLS.
     fn start(from: &str, to: &str, flags: &[&str]) -> Mirror {
         let directory = TempDir::new().unwrap();
         let mut command = gatehouse();
@@ -43,7 +44,7 @@ impl Mirror {
         fs::read_to_string(self.file("log")).unwrap()
     }
 
-    /// Waits until it has compared all keys.
+    /// Waits until the mirror has compared all keys and is following new changes.
     fn follows(&self) {
         eventually("a copy that follows", || {
             self.log().contains("following").then_some(())
@@ -54,7 +55,7 @@ impl Mirror {
         eventually("the end of the copy", || self.child.try_wait().unwrap())
     }
 
-    /// Claims that it ends by itself and says why.
+    /// Asserts that the mirror exits with code 1, logs `reason`, and does not log the password.
     #[track_caller]
     fn gives_up(mut self, reason: &str) {
         let code = self.ends().code();
@@ -69,7 +70,7 @@ impl Mirror {
         self.child.wait().unwrap();
     }
 
-    /// Stops it as Ctrl-C does; gives what it said last.
+    /// Stops the mirror with SIGINT and returns its standard output.
     fn stop(mut self) -> String {
         let id = i32::try_from(self.child.id()).unwrap().to_string();
         let mut kill = std::process::Command::new("kill");
@@ -81,7 +82,7 @@ impl Mirror {
 
 impl Drop for Mirror {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
@@ -90,7 +91,7 @@ impl Drop for Mirror {
     }
 }
 
-/// All keys that are no position, with the number of their changes and their lease.
+/// Returns the key, value, version and lease of every key, except the mirror's own position keys.
 async fn content(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
     let all = pb::RangeRequest {
         key: vec![0].into(),
@@ -109,7 +110,8 @@ async fn as_root(address: &str) -> Client {
     client.logged_in("root", "rootpw").await
 }
 
-/// Waits until both have the same keys, with as many changes of each if `counted`.
+/// Waits until the target has the same keys as the source, and returns their number. The last argument sets whether key
+/// versions must match too.
 fn are_equal(from: &str, to: &str, counted: bool) -> usize {
     block_on(async {
         let (from, to) = (as_root(from).await, as_root(to).await);
@@ -132,7 +134,8 @@ fn are_equal(from: &str, to: &str, counted: bool) -> usize {
     })
 }
 
-/// Puts, deletes and transactions over few keys, until told to stop. What fails is not repeated.
+/// Sends puts, deletes and transactions on a small set of keys until `stop` is set, and returns the number that
+/// succeeded. Failed requests are not retried.
 async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
     let root = as_root(&address).await;
     let mut written = 0;
@@ -219,7 +222,7 @@ fn every_change_arrives_once_whoever_is_killed() {
     assert!(said.starts_with("stopped; following: "), "{said}");
 }
 
-/// Puts keys below `/app/` whose numbers are `numbers`.
+/// Puts `value` at the key `/app/NNN` for each number in `numbers`.
 async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
     for number in numbers {
         let key = format!("/app/{number:03}");
@@ -227,7 +230,8 @@ async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
     }
 }
 
-/// From Debian's etcd to a member and back, each time with more done in the source than the copy saw come.
+/// Mirrors from Debian's etcd to Gatehouse and back. In each direction, the source compacts changes that the stopped
+/// mirror has not seen.
 #[test]
 fn a_copy_that_was_away_for_too_long_compares_everything() {
     if Version::installed().is_none() {
@@ -266,7 +270,7 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
         });
         let _mirror = Mirror::start(from, to, &flags);
         assert_eq!(are_equal(from, to, false), 300);
-        // More than one transaction can do there.
+        // This deletes more keys than fit in one transaction on the target.
         let everything = pb::DeleteRangeRequest {
             key: "/app/".into(),
             range_end: "/app0".into(),
@@ -278,7 +282,8 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
     }
 }
 
-/// What hangs on a lease in the source does so in the target as well, and comes back if it ended there while nobody renewed it.
+/// A key with a lease in the source also has that lease in the target. If the lease is revoked only in the target, the
+/// mirror restores the key.
 #[test]
 fn leases_are_kept_for_as_long_as_their_keys_are_there() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
@@ -314,12 +319,12 @@ fn leases_are_kept_for_as_long_as_their_keys_are_there() {
     let revoked = pb::LeaseRevokeRequest { id };
     block_on(target.lease_revoke(revoked)).unwrap();
     is_there(true, true);
-    // Longer than it lives by itself.
+    // Keep checking for longer than the lease's TTL.
     for _ in 0..10 {
         std::thread::sleep(Duration::from_millis(500));
         is_there(true, true);
     }
-    // Whoever holds it there goes on with it here.
+    // After the mirror stops, the lease holder can renew the same lease on the target.
     mirror.kill();
     for _ in 0..10 {
         std::thread::sleep(Duration::from_millis(500));
@@ -352,7 +357,7 @@ fn what_will_not_get_better_ends_a_copy() {
         .says("Password updated\n");
     block_on(async { as_root(&from).await.set("foo", "1").await }).unwrap();
     mirror.gives_up("authentication failed, invalid user ID or password");
-    // Another copy's.
+    // The position key holds a value that this mirror did not write.
     root.named("root:new")
         .run("put gatehouse-mirror/ mine")
         .says("OK\n");
@@ -360,7 +365,8 @@ fn what_will_not_get_better_ends_a_copy() {
         .gives_up("the key gatehouse-mirror/ is not the position of this copy");
 }
 
-/// What was written after a copy had gone the other way is not replaced by what was there before.
+/// After a mirror has run in the opposite direction, resuming the original one must not overwrite newer writes with
+/// older data.
 #[test]
 fn a_copy_that_was_reversed_does_not_go_on() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &[]));
@@ -388,7 +394,8 @@ fn a_copy_that_was_reversed_does_not_go_on() {
     copy(&one, &other, &[]);
 }
 
-/// A cluster that was restored in its place counts on from the backup, and reaches the copy's revision with other changes.
+/// A source that is restored in place continues from the backup's revision, so it can reach the mirror's position with
+/// different changes.
 #[test]
 fn a_source_that_was_restored_is_noticed_when_it_has_grown() {
     let mut from = Cluster::start(1, &[]);

@@ -1,4 +1,4 @@
-//! Data that comes from etcd, and goes back.
+//! Tests of migrating data from etcd to Gatehouse and back through snapshots.
 
 use crate::backup::{fails, restore};
 use crate::client::{Client, block_on};
@@ -12,22 +12,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// How often a portrait looks at the past.
+/// Interval, in revisions, at which a `Portrait` samples the key history.
 const REVISIONS_BETWEEN: usize = 37;
 
-/// What a server says of its data, as `root` sees it.
+/// Dump of a server's keys, leases, users and roles, as read by `root`.
 struct Portrait {
-    /// Every key with its revisions, version and lease, now and at some revisions before.
+    /// All key-value pairs by revision, for the current revision and a sample of earlier ones.
     keys: BTreeMap<i64, Vec<mvccpb::KeyValue>>,
-    /// Time to live, and the keys attached.
+    /// Granted TTL and attached keys by lease id.
     leases: BTreeMap<i64, (i64, Vec<bytes::Bytes>)>,
-    /// With their roles.
+    /// Role names by user name.
     users: BTreeMap<String, Vec<String>>,
     roles: BTreeMap<String, Vec<authpb::Permission>>,
 }
 
 impl Portrait {
-    /// Claims that `other` is the same.
+    /// Asserts that both dumps are equal and that they hold a substantial number of keys and revisions.
     #[track_caller]
     fn is(&self, other: &Portrait) {
         let revisions = |portrait: &Portrait| portrait.keys.keys().copied().collect::<Vec<_>>();
@@ -45,7 +45,7 @@ impl Portrait {
         assert_eq!(self.roles, other.roles);
     }
 
-    /// From revision `oldest` on.
+    /// Reads a dump through `root`, sampling the history from revision `oldest` on.
     async fn of(root: &Client, oldest: i64) -> Portrait {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
@@ -65,7 +65,7 @@ impl Portrait {
         for pb::LeaseStatus { id } in listed.leases {
             let asked = pb::LeaseTimeToLiveRequest { id, keys: true };
             let mut lease = root.lease_time_to_live(asked).await.unwrap();
-            // Etcd gives them in any order.
+            // etcd returns the keys in arbitrary order.
             lease.keys.sort();
             leases.insert(id, (lease.granted_ttl, lease.keys));
         }
@@ -94,7 +94,8 @@ async fn as_root(address: &str) -> Client {
     client.logged_in("root", "rootpw").await
 }
 
-/// More than 20,000 keys with a past, and leases. Gives the oldest revision that is left.
+/// Writes more than 20,000 keys with history, some with a lease, and compacts part of the history. Returns the
+/// compaction revision.
 async fn fill(client: &Client) -> i64 {
     let id = 7;
     let lease = pb::LeaseGrantRequest { id, ttl: 5000 };
@@ -144,7 +145,7 @@ fn status(file: &Path, format: &str) -> String {
     String::from_utf8(run_to_end(status).stdout).unwrap()
 }
 
-/// A member made from `backup`, which serves.
+/// Restores a single-member cluster from `backup` and waits until it is ready.
 fn restored(backup: &Path) -> Cluster {
     let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
     let made = run_to_end(restore(&new.members[0], backup));
@@ -154,13 +155,13 @@ fn restored(backup: &Path) -> Cluster {
     new
 }
 
-/// What of etcd's works on files: the tool that comes with the installed release.
+/// Returns the name of the installed etcd release's tool for snapshot files: `etcdutl` since 3.5, `etcdctl` before.
 fn offline_tool() -> &'static str {
     let has_its_own = Version::installed() >= Some(Version([3, 5, 0]));
     if has_its_own { "etcdutl" } else { "etcdctl" }
 }
 
-/// An etcd made from `backup`, which serves.
+/// Restores a single-member etcd cluster from `backup` and waits until it serves requests.
 fn restored_in_etcd(backup: &Path) -> Etcd {
     let directory = scratch();
     let peer = format!("http://127.0.0.1:{}", free_port());
@@ -198,7 +199,8 @@ fn data_goes_from_etcd_to_a_new_cluster_and_back() {
         if Version::installed() < Some(Version([3, 6, 0])) {
             assert_eq!(ours, theirs);
         } else if format == "json" {
-            // It counts a key once that has several versions, and says which release the file is of.
+            // Since 3.6, `etcdutl` counts a key with several versions only once, and also prints the file's storage
+            // version.
             let agreed = |text: &str| {
                 let status: serde_json::Value = serde_json::from_str(text).unwrap();
                 ["hash", "revision", "totalSize"].map(|name| status[name].as_u64().unwrap())
@@ -229,7 +231,7 @@ fn data_goes_from_etcd_to_a_new_cluster_and_back() {
         let root = as_root(&new.addresses()).await;
         root.auth_status(pb::AuthStatusRequest {}).await.unwrap()
     });
-    // After six changes it was 7. It has risen, so that no token of etcd's is good any more.
+    // The auth revision was 7 after six changes. The restore raises it to invalidate every token that etcd issued.
     assert_eq!((auth.enabled, auth.auth_revision), (true, 7 + (1 << 32)));
 
     let backup = directory.path().join("gatehouse.db");
@@ -246,7 +248,7 @@ fn data_goes_from_etcd_to_a_new_cluster_and_back() {
     root.run(&past).refuses(1, compacted);
 }
 
-/// With their checksum, and as they lie in a member's directory.
+/// Covers snapshots with a checksum trailer, and without one as found in a member's data directory.
 #[test]
 fn snapshots_of_old_and_new_releases_are_taken() {
     for name in ["etcd/3.4.db", "etcd/3.6.db"] {
@@ -288,7 +290,7 @@ fn what_is_no_whole_snapshot_of_a_known_release_leaves_nothing_behind() {
     );
     let mut newer = whole[..length - 32].to_vec();
     let said = b"storageVersion3.6.0";
-    // It stands in pages that are free, too.
+    // The version also appears in free pages, so replace every occurrence.
     while let Some(at) = newer.windows(said.len()).position(|bytes| bytes == said) {
         newer[at + said.len() - 3] = b'7';
     }

@@ -1,6 +1,7 @@
-//! What operators type, one command after the other, at members that sign tokens and at members that want certificates, alone and
-//! three together. Claims `etcdctl`'s lines, its errors and its exit codes. It is given URLs, which this release sends as hosts
-//! where it asks one member alone.
+//! Runs a sequence of common operator commands with `etcdctl`, and asserts their output, errors and exit codes. The
+//! clusters use JWTs or client certificates, and have one or three members.
+//!
+//! The endpoints are given as URLs, which this `etcdctl` release sends as the host name when it calls a single member.
 
 use crate::certificates::{TLS, member_flags, with};
 use crate::etcdctl::{Etcdctl, guard_as};
@@ -9,15 +10,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Keys that protect nothing.
+/// Directory with test-only JWT signing keys.
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
 const DENIED: &str = "etcdserver: permission denied";
 const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
-/// How `etcdctl` ends when a command or its login fails, and when a backup is asked of several members.
+/// Exit code of `etcdctl` when a command fails.
 const FAILED: i32 = 1;
+/// Exit code of `etcdctl` when the login fails.
 const BAD_CONNECTION: i32 = 2;
+/// Exit code of `etcdctl snapshot save` when it is given several endpoints.
 const SEVERAL: i32 = 5;
 
 #[test]
@@ -52,14 +55,14 @@ fn secured(size: usize) {
     everything(&cluster, &with(&cluster, "nameless"));
 }
 
-/// All commands. `anyone` is nobody, but may connect.
+/// Runs every group of commands. The given runner can connect to the cluster but has no user.
 fn everything(cluster: &Cluster, anyone: &Etcdctl) {
     let (root, alice) = guard_as(anyone);
     logins(anyone, &root, &alice);
     members(cluster, &root, &alice);
     endpoints(cluster, &root, &alice);
     maintenance(cluster, &root, &alice);
-    // Nothing of that has hurt anybody.
+    // The cluster still works after all these commands.
     root.run("put foo 2").says("OK\n");
     alice.run("get foo").says("foo\n2\n");
     root.run("auth disable").says("Authentication Disabled\n");
@@ -95,7 +98,7 @@ fn members(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
     let update = format!("member update {id} --peer-urls={url}");
     alice.run(&update).refuses(FAILED, DENIED);
     let updated = root.run(&update);
-    // It is padded to 16 places there.
+    // `etcdctl` pads the id to 16 characters in this message.
     let expected = format!("Member {id:>16} updated in cluster ");
     assert!(updated.stdout.starts_with(&expected), "{updated:?}");
     alice
@@ -124,7 +127,7 @@ fn endpoints(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
     );
     let leaders = column(4).filter(|leads| *leads == "true").count();
     assert_eq!((rows.len(), leaders), (size, 1), "{status:?}");
-    // It is healthy for whoever may connect.
+    // The health check succeeds for any user who can connect.
     let health = alice.run("endpoint health");
     let good = "is healthy: successfully committed proposal";
     let healthy = health.stderr.matches(good).count();
@@ -167,7 +170,7 @@ fn maintenance(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
     let column = |row: &str, at: usize| row.split(", ").nth(at).unwrap().to_owned();
     let is_leader = |row: &&str| column(row, 4) == "true";
     let leader = status.lines().find(is_leader).unwrap();
-    // To itself where there is no other.
+    // A single member transfers leadership to itself.
     let next = status.lines().find(|row| !is_leader(row)).unwrap_or(leader);
     let (from, to) = (column(leader, 1), column(next, 1));
     let line = format!("move-leader {to}");
@@ -201,7 +204,7 @@ fn whoever_has_the_wrong_certificate_or_authority_gets_no_answer() {
     let flags = member_flags(Path::new(&format!("{TLS}/member.crt")));
     let cluster = Cluster::start_secured(1, &flags);
     with(&cluster, "alice").run("put foo 1").says("OK\n");
-    // Certificates that nobody has signed but a member for itself.
+    // A second cluster generates self-signed certificates for this test to use.
     let other = Cluster::start_secured(1, &["--auto-tls".into(), "--peer-auto-tls".into()]);
     let own = other.members[0].data_dir.join("fixtures/client");
     let own = own.display();
@@ -231,7 +234,7 @@ fn whoever_has_the_wrong_certificate_or_authority_gets_no_answer() {
         assert_eq!(last, Some("Error: context deadline exceeded"), "{what}");
         assert!(start.elapsed() < Duration::from_secs(4), "{what}");
     }
-    // Whoever checks nothing gets an answer, if its own certificate is good.
+    // A client that skips server verification can connect if its own certificate is valid.
     let careless = hurried.with_flags(&format!("--insecure-skip-tls-verify {good}"));
     careless.run("get foo").says("foo\n1\n");
 }

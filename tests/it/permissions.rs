@@ -1,4 +1,4 @@
-//! Users, roles, logins and refusals, as an operator sees them.
+//! Tests of users, roles, logins and permission errors through `etcdctl`.
 
 use crate::etcdctl::{Etcdctl, guard};
 use crate::harness::Cluster;
@@ -7,7 +7,7 @@ const DENIED: &str = "etcdserver: permission denied";
 const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
 fn cluster() -> Cluster {
-    // The cheapest hashes: these stories are about answers, not about their cost.
+    // Use the lowest bcrypt cost, because these tests check responses, not timing.
     Cluster::start(1, &["--bcrypt-cost=4"])
 }
 
@@ -152,7 +152,7 @@ fn auth_needs_a_root_user_with_the_role() {
     anyone
         .run("user add root:rootpw")
         .says("User root created\n");
-    // etcdctl mends the missing role by itself.
+    // `etcdctl` creates and grants the missing role `root` itself.
     anyone.run("auth enable").says("Authentication Enabled\n");
     Etcdctl::user(&cluster.addresses(), "root:rootpw")
         .run("role list")

@@ -1,4 +1,5 @@
-//! Codes and texts that only a raw client sees: tokens, passwords, malformed requests.
+//! Tests of the gRPC status codes and messages that only a raw client can see: for bad tokens, bad passwords and
+//! malformed requests.
 
 use crate::client::{Client, block_on, refusal};
 use crate::etcdctl::guard;
@@ -25,7 +26,7 @@ fn refused<T>(answer: Result<T, tonic::Status>, (code, text): (i32, &str)) {
     assert_eq!(refusal(answer), Some((code, text.to_owned())));
 }
 
-/// One member, guarded, and a client without credentials.
+/// Starts one member with auth enabled, and returns it with an anonymous client.
 fn guarded() -> (Cluster, Client) {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     guard(&cluster.addresses());
@@ -81,7 +82,7 @@ fn what_is_no_token_is_refused_at_once_while_auth_is_on() {
             refused(bearer.get("foo").await, INVALID_TOKEN);
             refused(bearer.set("foo", "bar").await, INVALID_TOKEN);
             refused(bearer.status(pb::StatusRequest {}).await, INVALID_TOKEN);
-            // Who needs a new token has to be able to learn the auth revision and to log in.
+            // A client that needs a new token must still be able to read the auth revision and to log in.
             assert!(
                 bearer
                     .auth_status(pb::AuthStatusRequest {})
@@ -144,7 +145,7 @@ fn a_client_may_send_a_hash_in_place_of_a_password() {
             password: password.to_owned(),
             hashed_password: hashed_password.to_owned(),
         };
-        // bcrypt of "sent" at cost 4, then base64.
+        // The hash is the base64 encoding of the bcrypt hash of "sent" at cost 4.
         let hash = base64_of_bcrypt("sent");
         root.user_change_password(change("", &hash)).await.unwrap();
         client.login("alice", "sent").await.unwrap();
@@ -194,7 +195,7 @@ fn users_without_password_cannot_log_in() {
             root.user_add(add("long", &"x".repeat(73), false)).await,
             TOO_LONG,
         );
-        // Hashed before anyone asks who calls.
+        // The password is hashed before the caller is checked, so the length error comes first.
         refused(
             client.user_add(add("long", &"x".repeat(73), false)).await,
             TOO_LONG,
@@ -228,8 +229,8 @@ fn maintenance_asks_for_a_name_or_an_administrator() {
             USER_EMPTY,
         );
         refused(alice.hash_kv(pb::HashKvRequest::default()).await, DENIED);
-        // Members report the uses of tokens in the background, and the hash covers those; a second report does not
-        // follow so soon.
+        // Members report token usage in the background, which changes the auth hash. Reports are far enough apart that
+        // at least one of the three rounds sees none.
         let mut auth_hashes = vec![];
         for round in ["1", "2", "3"] {
             let before = root.hash_kv(pb::HashKvRequest::default()).await.unwrap();
@@ -325,7 +326,7 @@ fn requests_that_make_no_sense_are_refused() {
     });
 }
 
-/// Clients that share a connection give up calls all the time, and many at once when what they wait for is over.
+/// Clients that share a connection cancel calls routinely, and cancel many at once when their deadlines expire.
 #[test]
 fn a_hundred_calls_given_up_at_once_end_no_other() {
     let cluster = Cluster::start(1, &[]);

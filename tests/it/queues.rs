@@ -1,4 +1,5 @@
-//! Locks and elections: over gRPC beside Debian's `etcdctl`, and the same questions to Debian's `etcd`.
+//! Tests of the Lock and Election services: interoperation with Debian's `etcdctl`, and comparison with Debian's
+//! `etcd`.
 
 use crate::client::{Client, block_on};
 use crate::etcd::{Etcd, Version};
@@ -14,7 +15,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-/// `alice` may read and write everything under `a/`, `bob` nothing; auth is on.
+/// Enables auth and returns clients for `alice`, who may read and write every key under `a/`, and `bob`, who has no
+/// permissions.
 async fn guard(anyone: &Client) -> (Client, Client) {
     let (role, user) = ("root".to_owned(), "root".to_owned());
     for name in ["root", "alice", "bob"] {
@@ -63,7 +65,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// What is shown of an answer; of a refusal the text, since etcd has one code for all of them.
+/// Formats a response for comparison. An error is reduced to its message, because etcd uses one code for all errors of
+/// these services.
 fn shown<T>(answer: Result<T, Status>, show: impl FnOnce(T) -> String) -> String {
     match answer {
         Ok(answer) => show(answer),
@@ -71,7 +74,7 @@ fn shown<T>(answer: Result<T, Status>, show: impl FnOnce(T) -> String) -> String
     }
 }
 
-/// What a server says to a lock's questions, and then to an election's.
+/// Sends a fixed series of Lock calls and then Election calls, and returns the formatted results.
 async fn answers(address: &str) -> Vec<String> {
     let anyone = Client::anonymous(address);
     let (alice, bob) = guard(&anyone).await;
@@ -180,7 +183,7 @@ async fn elections(alice: &Client, bob: &Client, lease: i64) -> Vec<String> {
 fn locks_and_elections_are_answered_as_by_etcd() {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     let ours = block_on(answers(&cluster.members[0].address()));
-    // What everything else rests on, also where no etcd is installed.
+    // Check the basic results directly, so that the test is useful without etcd too.
     assert_eq!(ours[0], "a/x/abcdef");
     assert_eq!(ours[4], "refused: etcdserver: permission denied");
     assert!(ours.iter().any(|told| told == "observed a/e/abcdef 3"));
@@ -199,7 +202,7 @@ fn locks_of_etcdctl_and_of_the_service_exclude_each_other() {
         let held = alice.lock(lock_of("a/x", 0)).await.unwrap().key;
         let etcdctl = Etcdctl::user(&address(1), "alice:alicepw");
         let mut other = etcdctl.watch("lock --ttl=5 a/x");
-        // Its key says that it waits.
+        // A second key under the prefix shows that `etcdctl` is waiting for the lock.
         while keys(&alice, "a/x/").await.len() < 2 {
             sleep(Duration::from_millis(20)).await;
         }
@@ -208,7 +211,7 @@ fn locks_of_etcdctl_and_of_the_service_exclude_each_other() {
         alice.unlock(UnlockRequest { key }).await.unwrap();
         let theirs = other.line();
         assert_eq!(keys(&alice, "a/x/").await, std::slice::from_ref(&theirs));
-        // It is killed, and its lease ends.
+        // When `etcdctl` is killed, its lease expires and the next waiter gets the lock.
         let third = Client::anonymous(&address(2));
         let third = third.logged_in("alice", "alicepw").await;
         let waits = third.lock(lock_of("a/x", 0));
@@ -262,7 +265,7 @@ fn elections_of_etcdctl_and_of_the_service_are_one() {
     });
 }
 
-/// All keys that begin with `prefix`, which ends with a slash.
+/// Returns all keys that begin with `prefix`, which must end with a slash.
 async fn keys(client: &Client, prefix: &str) -> Vec<String> {
     let request = pb::RangeRequest {
         key: prefix.to_owned().into(),

@@ -1,6 +1,6 @@
-//! Random numbers of a seed, the same everywhere.
+//! Seeded random number generator that yields the same sequence on every platform.
 
-/// Random numbers: SplitMix64.
+/// SplitMix64 random number generator.
 pub(crate) struct Rng(u64);
 
 impl Rng {
@@ -16,12 +16,12 @@ impl Rng {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`.
+    /// Returns a random number in `0..bound`.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.next() % bound as u64).unwrap()
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns `true` with a probability of `percent` per cent.
     pub(crate) fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }

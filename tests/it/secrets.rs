@@ -1,4 +1,4 @@
-//! No password and no token in logs or on disk.
+//! Tests that no password or token is written to logs or to disk.
 
 use crate::client::{Client, block_on};
 use crate::etcdctl::guard;
@@ -7,7 +7,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::path::Path;
 
-/// Files below `directory` whose bytes contain `needle`.
+/// Returns the files under `directory` that contain `needle`.
 fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -25,7 +25,8 @@ fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     found
 }
 
-/// Sends each password the ways it can be sent, and tokens with it; gives the tokens' secret halves.
+/// Sends passwords and tokens in every kind of request that carries them. Returns the secret prefixes of the two
+/// tokens.
 async fn use_every_secret(client: &Client) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();
@@ -50,7 +51,7 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
         password: "Z-added".to_owned(),
         ..Default::default()
     };
-    // The second and third time it is refused, with the password in hand.
+    // On the second and third member this request fails, which covers an error path that has the password.
     let _ = root.user_add(add).await;
     let change = |name: &str, password: &str| pb::AuthUserChangePasswordRequest {
         name: name.to_owned(),
@@ -97,7 +98,7 @@ fn passwords_and_tokens_reach_neither_logs_nor_disk() {
             "the log is not as detailed as asked:\n{}",
             member.log()
         );
-        // What must be found, or a search that finds nothing would prove nothing.
+        // Positive control: the search proves nothing unless the calls were logged.
         assert!(member.log().contains("Authenticate"));
     }
     assert!(!files_with(cluster.directory(), "temporary").is_empty());

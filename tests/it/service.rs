@@ -1,4 +1,4 @@
-//! A member that systemd runs says when clients can be served, and when it has been told to stop.
+//! Tests that a member notifies systemd when it is ready to serve clients and when it starts to shut down.
 
 use crate::harness::{Cluster, PATIENCE};
 use std::os::unix::net::UnixDatagram;

@@ -1,4 +1,4 @@
-//! Members that give signed tokens (`--auth-token jwt,…`).
+//! Tests of members that issue or verify JWTs (`--auth-token jwt,…`).
 
 use crate::client::{Client, block_on, refusal};
 use crate::etcdctl::guard;
@@ -44,7 +44,7 @@ fn a_signed_token_is_good_at_every_member_until_its_time_is_over() {
                 INVALID,
             );
         }
-        // Data calls want a token that knows the newest auth revision; who only administrates need not.
+        // Key-value calls require a token with the current auth revision. Administrative calls do not.
         let root = members[1].presenting("token", &token);
         let role = |name: &str| pb::AuthRoleAddRequest { name: name.into() };
         root.role_add(role("new")).await.unwrap();
@@ -110,7 +110,7 @@ fn a_token_signed_elsewhere_before_auth_was_on_is_good_afterwards() {
         anyone.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
         root.set("foo", "1").await.unwrap();
         assert_eq!(root.get("foo").await.unwrap().as_deref(), Some("1"));
-        // Once that has moved, its holder learns the new one without a token, and signs again.
+        // After the auth revision changes, the key holder reads the new revision without a token and signs a new JWT.
         let add = pb::AuthRoleAddRequest { name: "new".into() };
         root.role_add(add).await.unwrap();
         let old = (3, "etcdserver: revision of auth store is old");

@@ -1,5 +1,5 @@
-//! Snapshots as bbolt itself sees them: `bbolt check` (Go's module `go.etcd.io/bbolt/cmd/bbolt`) looks at every page. Where the tool is not
-//! installed, whoever runs the test is told so.
+//! Validates every page of Gatehouse's snapshots with `bbolt check` (Go module `go.etcd.io/bbolt/cmd/bbolt`). If the
+//! tool is not installed, the test prints a notice and passes.
 
 use crate::client::{Client, block_on};
 use crate::etcdctl::Etcdctl;
@@ -8,14 +8,15 @@ use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::process::Command;
 
-/// Members that are filled, and snapshots of each.
+/// Number of single-member clusters that are filled with random data, each from its own seed.
 const MEMBERS: u64 = 5;
+/// Number of snapshots taken of each member.
 const SNAPSHOTS: usize = 10;
 
-/// As much as a request may have, but for the rest of it.
+/// Size of a large key and value together, in bytes: the request size limit minus space for the rest of the request.
 const LARGE: usize = 1_572_864 - 200;
 
-/// Puts, deletes, leases and now and then a compaction.
+/// Applies a random batch of puts, sometimes followed by a lease grant and a delete, and sometimes by a compaction.
 async fn change(client: &Client, rng: &mut Rng) {
     let mut revision = 0;
     for _ in 0..rng.below(300) {

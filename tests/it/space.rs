@@ -1,4 +1,4 @@
-//! Members that run out of space, and go on once there is some.
+//! Tests of members that exceed the quota or fill the disk, and recover once space is available.
 
 use crate::client::{Client, block_on, refusal};
 use crate::etcdctl::{Etcdctl, guard};
@@ -29,7 +29,7 @@ fn beyond_the_quota_nothing_is_written_until_compaction_has_made_room_and_the_al
         root.status(pb::StatusRequest {}).await.unwrap()
     });
     assert!(status.errors[0].ends_with(" alarm:NOSPACE "), "{status:?}");
-    // At every member, and in what can neither shrink nor wait.
+    // Every member rejects the requests that would grow the store.
     for member in &cluster.members {
         let ctl = Etcdctl::user(&member.address(), "root:rootpw");
         for line in ["put bar 1", "lease grant 9"] {
@@ -52,7 +52,7 @@ fn beyond_the_quota_nothing_is_written_until_compaction_has_made_room_and_the_al
     root.run("del foo").says("1\n");
 }
 
-/// A shell gives the member files that cannot grow beyond a size, as a full disk would.
+/// A file size limit (`ulimit -f`) simulates the full disk.
 #[test]
 fn a_member_whose_disk_is_full_ends_with_the_reason_and_has_everything_when_there_is_room() {
     let mut cluster = Cluster::prepare(1, &[]);
@@ -60,7 +60,7 @@ fn a_member_whose_disk_is_full_ends_with_the_reason_and_has_everything_when_ther
     let served = member.command();
     let log = member.data_dir.with_extension("full.log");
     let mut shell = Command::new("sh");
-    // In blocks of 512 bytes.
+    // The limit is in blocks of 512 bytes.
     let line = r#"ulimit -f 12000; exec "$0" "$@""#;
     let mut full = shell
         .args(["-c", line])

@@ -1,4 +1,4 @@
-//! Members started as etcd is: with what others have written for it.
+//! Tests that start members with flags, environment variables and configuration files written for etcd.
 
 use crate::certificates::{TLS, with};
 use crate::etcd::Version;
@@ -12,7 +12,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
-/// A member that takes ports and a directory, and is started by the test's own command.
+/// Single member with reserved ports and a directory, which a test starts with its own command.
 struct Lone(Cluster);
 
 impl Lone {
@@ -24,7 +24,8 @@ impl Lone {
         &self.0.members[0]
     }
 
-    /// `text` with the member's places in it.
+    /// Replaces the placeholders `DATA`, `CLIENTS`, `PEERS` and `CERTIFICATES` in `text` with the member's paths and
+    /// addresses.
     fn fill(&self, text: &str) -> String {
         let member = self.member();
         text.replace("DATA", &member.data_dir.display().to_string())
@@ -33,14 +34,14 @@ impl Lone {
             .replace("CERTIFICATES", TLS)
     }
 
-    /// The server with these words after its name.
+    /// Returns a server command with the arguments in `line`, after expanding their placeholders.
     fn typed(&self, line: &str) -> Command {
         let mut command = gatehouse();
         command.args(self.fill(line).split_whitespace());
         command
     }
 
-    /// Starts it, and writes with `etcdctl` to show that it is there.
+    /// Starts the member with `command`, and checks that it accepts a write and uses the expected data directory.
     fn serves(&mut self, command: Command) {
         self.0.members[0].start_as(command);
         self.0.members[0].serves(1);
@@ -49,7 +50,7 @@ impl Lone {
         assert!(self.member().data_dir.join("member.redb").exists());
     }
 
-    /// The lines of its log that warn.
+    /// Returns the messages of the warnings in the member's log.
     fn warnings(&self) -> Vec<String> {
         let log = self.member().log();
         let text = |line: &str| Some(line.split_once(" WARN ")?.1.split_once(": ")?.1.to_owned());
@@ -114,7 +115,7 @@ fn by_variables_alone() {
     );
 }
 
-/// The file that etcd's own sample is, with the keys of its releases from 3.3 to 3.6.
+/// Configuration file based on etcd's sample, with the keys of releases 3.3 to 3.6.
 const FILE: &str = "\
 # This is the configuration file for the etcd server.
 name: 'default'
@@ -181,7 +182,7 @@ fn by_a_configuration_file() {
     let path = lone.0.directory().join("etcd.conf.yml");
     fs::write(&path, lone.fill(FILE)).unwrap();
     let mut command = gatehouse();
-    // Debian's unit sets these two.
+    // Debian's systemd unit sets these two variables.
     command
         .env("ETCD_NAME", "host")
         .env("ETCD_DATA_DIR", "/nowhere");
@@ -195,7 +196,7 @@ fn by_a_configuration_file() {
     }
 }
 
-/// What kubeadm writes into its static pod's manifest, for etcd 3.5 and for 3.6.
+/// Uses the flags that kubeadm writes into its static pod manifest, for etcd 3.5 and for etcd 3.6.
 #[test]
 fn by_the_manifest_of_kubeadm() {
     for checks in [
@@ -214,7 +215,7 @@ fn by_the_manifest_of_kubeadm() {
         ));
         lone.0.members[0].start_as(command);
         lone.0.members[0].serves(1);
-        // Its probe has no certificate.
+        // The kubelet's health probe has no client certificate.
         let probe = ask(&metrics, "GET /health?serializable=true", &[], "");
         assert_eq!(probe.status, 200, "{probe:?}");
         let https = format!("https://{}", lone.member().address());
@@ -260,7 +261,7 @@ fn with_peer_urls_of_which_one_leads_nowhere() {
     for member in &mut cluster.members {
         member.start();
     }
-    // Both are needed for a majority.
+    // A quorum needs both members, so readiness shows that they reach each other.
     for member in &mut cluster.members {
         member.serves(1);
     }
@@ -311,7 +312,7 @@ fn the_log_goes_where_flags_say_in_etcds_form() {
     );
 }
 
-/// Debian's unit is of `Type=notify`.
+/// Debian's systemd unit for etcd has `Type=notify`.
 #[test]
 fn by_a_unit_that_waits_for_the_service_to_say_it_serves() {
     let mut lone = Lone::new();
@@ -332,11 +333,12 @@ fn by_a_unit_that_waits_for_the_service_to_say_it_serves() {
     etcdctl.run("put foo bar").says("OK\n");
 }
 
-/// What a member says on a connection whose client never answers, until it closes it: frames, without their first nine bytes.
+/// Opens an HTTP/2 connection, never answers the server, and collects frames until the server closes it. Returns the
+/// type and payload of each frame.
 fn frames(address: &str) -> Vec<(u8, Vec<u8>)> {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // The preface, and settings that say nothing.
+    // Send the connection preface and an empty SETTINGS frame.
     stream
         .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")
         .unwrap();
@@ -362,7 +364,7 @@ fn connections_are_as_flags_say() {
     let cluster = Cluster::start(1, &flags);
     let frames = frames(&cluster.members[0].address());
     let settings = &frames.iter().find(|(kind, _)| *kind == SETTINGS).unwrap().1;
-    // The third setting is the number of calls.
+    // Setting 3 is `SETTINGS_MAX_CONCURRENT_STREAMS`.
     assert!(
         settings
             .chunks(6)

@@ -1,4 +1,5 @@
-//! A member that restarts or joins answers nothing from a state that is older than what it, or its cluster, has shown before.
+//! Tests that a restarting or joining member never serves a state older than one that it or its cluster has already
+//! served.
 
 use crate::client::{Client, block_on, refusal};
 use crate::cluster::persistent;
@@ -30,7 +31,7 @@ fn local_read() -> pb::RangeRequest {
     }
 }
 
-/// A cluster whose last log entry, applied at least by the first member, enables authentication.
+/// Starts a cluster whose last log entry enables authentication. At least the first member has applied that entry.
 fn cluster_with_secret() -> Cluster {
     let cluster = Cluster::start(3, &FLAGS);
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
@@ -56,7 +57,8 @@ async fn grpc_health(address: &str) -> ServingStatus {
         .status()
 }
 
-/// Asserts that the member holds every call that needs no quorum, on every transport, and reports that it is not ready.
+/// Asserts that the member reports that it is not ready, and that on every transport it blocks even the calls that need
+/// no quorum.
 fn assert_holds_calls(address: &str) {
     wait_until_live(address);
     let requests = [
@@ -71,7 +73,7 @@ fn assert_holds_calls(address: &str) {
             503,
         ),
     ];
-    // Each held call takes the member's whole request timeout, so they wait side by side.
+    // Each blocked call takes the member's whole request timeout, so the calls are sent concurrently.
     thread::scope(|scope| {
         for (request, body, status) in requests {
             scope.spawn(move || {
@@ -180,7 +182,7 @@ fn joining_member_holds_calls_until_it_has_caught_up() {
     etcdctl
         .run(&format!("member add m1 --learner --peer-urls={peer_url}"))
         .has("added to cluster");
-    // It listens for peers on another port than it advertises, so the leader never reaches it.
+    // The joining member listens on a different peer port than it advertises, so the leader never reaches it.
     let mut command = gatehouse();
     command
         .args(FLAGS)

@@ -1,4 +1,4 @@
-//! Admins who never rest, and users who have nothing to do with what they change.
+//! Tests that continuous auth changes neither fail nor stall the requests of users whom they do not affect.
 
 use crate::client::{Client, block_on};
 use crate::etcdctl::guard;
@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use tokio::task::{JoinSet, LocalSet};
 use tonic::Status;
 
-/// Pairs of stretches, one without admins and one with them.
+/// Number of rounds. Each round runs the workload once without and once with concurrent auth changes.
 const ROUNDS: usize = 5;
 
-/// Clients of alice's who work at the same time.
+/// Number of concurrent clients that run the workload as alice.
 const WORKERS: usize = 4;
 
-/// Calls of each in a stretch: 2,400 of all next to the admins.
+/// Calls per client in one run of the workload. In total, 2,400 calls run concurrently with auth changes.
 const CALLS: usize = 120;
 
 #[test]
@@ -39,7 +39,7 @@ fn nobody_is_refused_because_of_strangers_and_work_goes_on_at_half_its_speed_or_
             let restless = stretch(&addresses).await;
             rest.set(true);
             let added: usize = admins.join_all().await.into_iter().sum();
-            // Else nobody was in alice's way.
+            // With fewer changes, the round would not test any interference with alice's calls.
             assert!(added > CALLS, "three admins added {added} roles");
             paces.push(quiet.as_secs_f64() / restless.as_secs_f64());
         }
@@ -52,7 +52,7 @@ fn nobody_is_refused_because_of_strangers_and_work_goes_on_at_half_its_speed_or_
     assert!(median >= 0.5, "less than half the pace");
 }
 
-/// Adds role after role until it is told to rest; gives how many.
+/// Adds roles until the stop flag is set, and returns how many it added.
 async fn add_roles(address: String, round: usize, at: usize, rest: Rc<Cell<bool>>) -> usize {
     let admin = Client::anonymous(&address)
         .logged_in("root", "rootpw")
@@ -69,7 +69,7 @@ async fn add_roles(address: String, round: usize, at: usize, rest: Rc<Cell<bool>
     added
 }
 
-/// Lets all of alice's clients work, all of whose calls must be answered; gives how long they took.
+/// Runs the workload on all of alice's clients and returns the elapsed time. Every call must succeed.
 async fn stretch(addresses: &[String]) -> Duration {
     let mut workers = JoinSet::new();
     let mut clients = Vec::new();

@@ -1,4 +1,4 @@
-//! Progress notifications and keep-alives on streams that many watches or leases share.
+//! Tests of progress notifications and keep-alives on streams that many watches or leases share.
 
 use crate::client::{Client, block_on};
 use crate::harness::Cluster;

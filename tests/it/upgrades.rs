@@ -1,4 +1,5 @@
-//! Members of different age in one cluster. `--emulated-version` makes a member stand for an earlier release.
+//! Tests of rolling upgrades and mixed-version clusters. `--emulated-version` makes a member behave like an earlier
+//! release.
 
 use crate::etcdctl::Etcdctl;
 use crate::harness::{Cluster, eventually};
@@ -6,10 +7,10 @@ use crate::http::ask::ask;
 
 const OLD: &str = "--emulated-version=0.1";
 
-/// What a member says of versions: its own, and its cluster's.
+/// Returns the member's own Gatehouse version and its cluster version, as reported by `/version`.
 fn versions(address: &str) -> [String; 2] {
     let versions = ask(address, "GET /version", &[], "").json();
-    // Clients read those of etcd as three numbers, whatever else there is.
+    // Clients parse etcd's version fields as three numbers, so these must not depend on the Gatehouse version.
     for name in ["etcdserver", "etcdcluster"] {
         assert_eq!(versions[name], "3.6.0");
     }

@@ -1,5 +1,7 @@
-//! Somebody writes, somebody reads at another member, and a member loses its power; the judge says whether all that they were told can be
-//! true. Without the leader's word, a reader is told what is old, and the judge says so.
+//! Uses the checker and the simulated cluster from a crate outside the workspace.
+//!
+//! One client writes while another reads from a member that was partitioned from its peers. The checker accepts the
+//! history with a linearizable read after the partition heals, and reports a violation for a stale serializable read.
 
 use gatehouse_judge::linearizability::{History, check};
 use gatehouse_judge::objects::RegisterAnswer::{Done, Value};
@@ -11,7 +13,7 @@ use madsim::runtime::Handle;
 use pb::kv_client::KvClient;
 
 async fn judged(serializable: bool) -> Verdict {
-    // Clients need a node with an address.
+    // Clients must run on a simulated node that has an IP address.
     let node = Handle::current()
         .create_node()
         .ip([10, 0, 0, 1].into())

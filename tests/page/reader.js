@@ -1,5 +1,5 @@
 "use strict";
-// Uses the page that it stands in as a reader does, and tells the page around it what does not work.
+// Appended to the HTML report of a run. Simulates user input and posts the list of failed checks to the parent frame.
 {
   const wrong = [];
   const check = (what, holds) => { if (!holds) wrong.push(what); };

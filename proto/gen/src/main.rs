@@ -1,6 +1,7 @@
-//! Writes the Rust code of `proto/` into `src/pb/`: `cargo run -p gatehouse-proto-gen`. The compiler of `.proto` files is
-//! pure Rust, so that no `protoc` is needed. It stands in a crate of its own, and what it writes is checked in, because
-//! nobody who builds the server should have to build the compiler first.
+//! Generates the Rust code in `src/pb/` from `proto/`. Run it with `cargo run -p gatehouse-proto-gen`.
+//!
+//! The `.proto` compiler is pure Rust, so `protoc` is not needed. The generator is a separate crate and its output is
+//! checked in, so that building the server does not require building the compiler.
 
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What is compiled; what these import comes with them.
+/// The `.proto` files to compile. Their imports are compiled too.
 const PROTOS: [&str; 6] = [
     "rpc.proto",
     "lock.proto",
@@ -18,10 +19,10 @@ const PROTOS: [&str; 6] = [
     "test/probe.proto",
 ];
 
-/// Those whose calls can be made over HTTP as well, for which the server has to know what messages look like.
+/// The `.proto` files whose services are also served over HTTP, for which the server needs the message descriptors.
 const SERVICES: [&str; 3] = ["rpc.proto", "lock.proto", "election.proto"];
 
-/// The file that says so.
+/// Name of the output file that holds the descriptors of [`SERVICES`].
 const SERVICES_FILE: &str = "services.bin";
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -45,17 +46,17 @@ fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
-/// Where the files stand that are checked in.
+/// Returns the directory of the checked-in generated files.
 fn written() -> PathBuf {
     root().join("src/pb")
 }
 
-/// What belongs into `src/pb/`: the code of each package, and [`SERVICES_FILE`].
+/// Generates the expected contents of `src/pb/` by file name: the code of each package, and [`SERVICES_FILE`].
 fn generated() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let descriptors = protox::compile(PROTOS, [root().join("proto")])?;
     let folder = tempfile::tempdir()?;
     tonic_prost_build::configure()
-        // Keys and values travel as shared buffers from the socket to the store without a copy.
+        // Use `Bytes`, so that keys and values pass from the socket to the store without a copy.
         .bytes(".")
         .build_transport(false)
         .emit_rerun_if_changed(false)
@@ -69,7 +70,7 @@ fn generated() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     Ok(files)
 }
 
-/// Services and messages without their comments.
+/// Returns the encoded descriptors of the services and their messages, without source comments.
 fn services() -> Result<Vec<u8>, Box<dyn Error>> {
     let mut descriptors = protox::compile(SERVICES, [root().join("proto")])?;
     for file in &mut descriptors.file {
@@ -78,7 +79,7 @@ fn services() -> Result<Vec<u8>, Box<dyn Error>> {
     Ok(descriptors.encode_to_vec())
 }
 
-/// Says of a file what it is and how it changes.
+/// Returns the header comment for a generated file, which explains how to regenerate it.
 fn with_header(name: &str) -> String {
     let package = name.trim_end_matches(".rs");
     format!(
@@ -87,7 +88,7 @@ fn with_header(name: &str) -> String {
     )
 }
 
-/// Name and contents of each file in a folder, but for the one that joins the packages: that is written by hand.
+/// Reads every file in `folder` by name, except the handwritten `mod.rs`.
 fn contents(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(folder)? {

@@ -1,30 +1,32 @@
-//! One seeded generator for each purpose, so that a change in one place (one more fault, one step less) does not shift
-//! what the others draw. The schedule and the network's latency draw from the simulated runtime's own generator, which
-//! is seeded with the run's seed; everything that the plan leaves open draws here.
+//! Seeded random number generators, one for each purpose. With separate streams, a change in one place (one more fault,
+//! one step fewer) does not shift the random numbers used elsewhere.
+//!
+//! Task scheduling and network latency use the simulated runtime's own generator, which is seeded with the run's seed.
+//! Everything else that the plan leaves open is decided by these generators.
 
-/// What a generator is for. Each purpose has its own stream of the same seed.
+/// The purpose of a generator. Each purpose gets an independent stream from the same seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// When faults strike, and whom.
+    /// The timing and targets of faults.
     Faults,
-    /// What clients do and when; mixed with the client's number.
+    /// The choices and timing of one client. The value is the client's number.
     Client(u64),
-    /// How long named windows stay open.
+    /// The lengths of the delays in delay windows.
     Windows,
-    /// How long a slow link holds back what is sent.
+    /// The delays of slow links.
     Links,
-    /// What becomes of single messages between members.
+    /// The loss, duplication and delay of individual messages between members.
     Messages,
-    /// What a crash leaves on a disk; mixed with the member's number.
+    /// The state of one member's disk after a crash. The value is the member's number.
     Disk(u64),
-    /// What a plan of a fuzzing profile holds; mixed with the number of profile and part.
+    /// The content of one part of a generated plan. The value combines the numbers of the profile and of the part.
     Plan(u64),
-    /// The speeds of the members' processors.
+    /// The CPU speed of each member.
     Processors,
 }
 
 impl Purpose {
-    /// A constant that sets this stream apart from all others.
+    /// Returns the constant that distinguishes this purpose's stream from all others.
     fn salt(self) -> u64 {
         match self {
             Purpose::Faults => 0x6661_756c_7473,
@@ -39,44 +41,44 @@ impl Purpose {
     }
 }
 
-/// A small fixed generator (SplitMix64). Its algorithm is part of what a seed means: another one would give every
-/// stored seed another run.
+/// A small deterministic random number generator (SplitMix64). The algorithm must not change, because every stored seed
+/// would then produce a different run.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// The stream of `seed` for `purpose`.
+    /// Creates the generator for `purpose` from `seed`.
     pub fn new(seed: u64, purpose: Purpose) -> Rng {
         Rng(mix(seed) ^ mix(purpose.salt()))
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mix(self.0)
     }
 
-    /// A number between `low` and `high`, both included; `low` if the two are the wrong way round.
+    /// Returns a random number from `low` to `high` inclusive, or `low` if `low` is greater than `high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         match high.checked_sub(low) {
             None | Some(0) => low,
             Some(u64::MAX) => self.draw(),
-            // The bias of a plain remainder is below 2^-40 for every width that a plan can ask for.
+            // The modulo bias is below 2^-40 for every range that a plan can specify.
             Some(width) => low + self.draw() % (width + 1),
         }
     }
 
-    /// One of `choices`, of which there is at least one.
+    /// Returns a random element of `choices`, which must not be empty.
     pub(crate) fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
         *self.pick(choices).expect("there is a choice")
     }
 
-    /// As [`Rng::between`], for the signed numbers of requests.
+    /// Returns a random number from `low` to `high` inclusive as an `i64`, the integer type of etcd's requests.
     pub(crate) fn number(&mut self, low: u32, high: u32) -> i64 {
         self.between(low.into(), high.into()).cast_signed()
     }
 
-    /// True with the given probability, 0 to 1.
+    /// Returns `true` with the given probability, which ranges from 0 to 1.
     pub fn chance(&mut self, probability: f64) -> bool {
         #[expect(
             clippy::cast_precision_loss,
@@ -86,7 +88,7 @@ impl Rng {
         unit < probability
     }
 
-    /// One of `choices`, none of an empty slice.
+    /// Returns a random element of `choices`, or `None` if the slice is empty.
     pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> Option<&'a T> {
         let last = choices.len().checked_sub(1)? as u64;
         let at = self.between(0, last);
@@ -94,7 +96,7 @@ impl Rng {
     }
 }
 
-/// SplitMix64's finaliser: every input bit reaches every output bit.
+/// SplitMix64's finaliser: every input bit affects every output bit.
 fn mix(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

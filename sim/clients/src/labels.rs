@@ -1,4 +1,4 @@
-//! Labels: how steps of different clients, and faults, wait for each other.
+//! Step labels, which let faults and the steps of other clients wait for a step.
 
 use crate::plan::Plan;
 use crate::token::Token;
@@ -6,21 +6,21 @@ use gatehouse::platform::{Setter, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How far a labelled step has come.
+/// Progress of a labelled step.
 #[derive(Clone, Debug)]
 enum Reached {
     Nothing,
     Sent,
-    /// With the token, if it was a login that gave one.
+    /// The step has finished. Holds the token if the step was a successful login.
     Returned(Option<Token>),
 }
 
-/// Every label of a plan; clones share it.
+/// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
 pub struct Labels(Arc<BTreeMap<String, Setter<Reached>>>);
 
 impl Labels {
-    /// All labels of `plan`, none of them reached.
+    /// Creates the labels of `plan`, with no step sent yet.
     pub fn new(plan: &Plan) -> Labels {
         let steps = plan
             .setup
@@ -34,12 +34,13 @@ impl Labels {
         ))
     }
 
-    /// The step of this label goes out now.
+    /// Marks the step with this label as sent. Does nothing if `label` is `None`.
     pub fn sent(&self, label: Option<&String>) {
         self.set(label, Reached::Sent);
     }
 
-    /// The step of this label is over.
+    /// Marks the step with this label as finished, and stores its token if it was a successful login. Does nothing if
+    /// `label` is `None`.
     pub fn returned(&self, label: Option<&String>, token: Option<Token>) {
         self.set(label, Reached::Returned(token));
     }
@@ -50,13 +51,13 @@ impl Labels {
         }
     }
 
-    /// Waits until the step of this label has been sent.
+    /// Waits until the step with this label has been sent.
     pub async fn wait_sent(&self, label: &str) {
         self.wait(label, |reached| !matches!(reached, Reached::Nothing))
             .await;
     }
 
-    /// Waits until the step of this label is over, and gives the token of a login that succeeded.
+    /// Waits until the step with this label has finished. Returns its token if it was a successful login.
     pub async fn wait_returned(&self, label: &str) -> Option<Token> {
         match self
             .wait(label, |reached| matches!(reached, Reached::Returned(_)))

@@ -1,4 +1,4 @@
-//! What clients find around them: a cluster, and somebody who takes down what they do.
+//! The interface between clients and their environment: the cluster under test and the history recorder.
 
 use crate::chance::Rng;
 use crate::labels::Labels;
@@ -9,61 +9,68 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;
 
-/// A run as its clients see it. Nothing here waits, so that taking something down changes nothing.
+/// The environment in which the clients of one run execute: the plan, the cluster and the history recorder. No method
+/// waits, so recording does not affect the timing of the run.
 pub trait Site: Send + Sync + 'static {
-    /// What is carried out.
+    /// Returns the plan that is being run.
     fn plan(&self) -> &Arc<Plan>;
 
-    /// Number that decides everything the plan leaves open.
+    /// Returns the seed that decides everything the plan leaves open.
     fn seed(&self) -> u64;
 
-    /// How steps wait for each other.
+    /// Returns the labels through which steps wait for each other.
     fn labels(&self) -> &Labels;
 
-    /// Takes down that a client sends a call; gives its number.
+    /// Records in the history that `client` sends a call. Returns the call's number.
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
 
-    /// Takes down what happens.
+    /// Records an event in the history.
     fn event(&self, what: What);
 
-    /// Takes down that a step did not do what its scenario expects.
+    /// Records that the outcome of `call` did not meet its step's `expect`. `sentence` describes the mismatch.
     fn unmet(&self, call: u64, sentence: String);
 
-    /// A connection to a member, for whom the certificate names, if there are any.
+    /// Returns a channel to `member`. If the cluster uses TLS, `certificate` is the CN of the client certificate to
+    /// present.
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel;
 
-    /// Whether the cluster is known to have a leader.
+    /// Returns whether the cluster is known to have a leader.
     fn has_leader(&self) -> bool;
 
-    /// The member that `members` means at this moment. `turn` says which of a list is next, and moves on.
+    /// Resolves `members` to one member's number. For a list of members, `turn` is the round-robin position, and is
+    /// advanced.
     fn choose(&self, members: &Members, turn: &mut usize, rng: &mut Rng) -> u64;
 
-    /// The id under which members know one of them; `None` if it never belonged to the cluster.
+    /// Returns the raft ID of the member with this number, or `None` if it has never been in the cluster.
     fn id_of(&self, member: u64) -> Option<u64>;
 
-    /// Where others reach a member that is to join.
+    /// Returns the peer URL of a member, as needed to add the member to the cluster.
     fn peer_url(&self, member: u64) -> String;
 
-    /// The password that an id stands for.
+    /// Returns the actual password for a plan's password ID.
     fn password(&self, id: &str) -> String;
 
-    /// What the token that `call` gave says of itself; nothing, if it is a simple one.
+    /// Returns the claims of the JWT that `call` produced, or `None` if the token is a simple token.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed>;
 
-    /// A token that somebody outside of the cluster signs with what an AuthStatus told, where somebody does.
+    /// Signs a JWT outside the cluster, using the auth revision from an AuthStatus response. Returns `None` if this
+    /// environment cannot sign tokens.
     fn issue(&self, told: AuthStatus, issue: &Issue) -> Option<String>;
 
-    /// The token of a call that has none, where somebody else lets plans begin.
+    /// Returns the token to attach to calls that have none. A real cluster with auth enabled needs one for the set-up
+    /// steps. The default is `None`.
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
         None
     }
 
-    /// An operation in the words of the cluster, where those of plans mean something else there.
+    /// Translates an operation from the plan's names and revisions to those of the cluster. The default returns it
+    /// unchanged.
     fn outward<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         Cow::Borrowed(op)
     }
 
-    /// The cluster's answer to an operation in the words of plans.
+    /// Translates the cluster's reply to an operation back to the plan's names and revisions. The default returns it
+    /// unchanged.
     fn inward(&self, _op: &Op, reply: Reply) -> Reply {
         reply
     }

@@ -1,13 +1,13 @@
-//! A token as a client holds it.
+//! An auth token held by a client.
 
 use tonic::metadata::AsciiMetadataValue;
 
-/// A token. Histories know it by the number of the call that gave it.
+/// An auth token. Histories identify a token by the number of the call that produced it.
 #[derive(Clone)]
 pub struct Token {
-    /// The login's call number.
+    /// Number of the login call that produced the token.
     pub login: u64,
-    /// What goes with each call.
+    /// The token's text, which is sent with each call.
     pub text: AsciiMetadataValue,
 }
 

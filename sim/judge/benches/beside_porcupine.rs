@@ -1,9 +1,10 @@
-//! How long the judge takes for histories of registers and key-value stores, beside porcupine, a checker in Go, on the same
-//! files.
+//! Compares the checker's speed with that of porcupine, a linearizability checker in Go, on the same register and
+//! key-value histories.
 //!
-//! `GATEHOUSE_HISTORIES=FOLDER cargo bench -p gatehouse-judge --bench beside_porcupine` judges the files in each folder of that
-//! one, and histories that it makes itself; without the variable, these alone. It fails if a verdict is not that of porcupine,
-//! or if the judge takes longer than its limits. Without Go, there is nothing beside it.
+//! `GATEHOUSE_HISTORIES=FOLDER cargo bench -p gatehouse-judge --bench beside_porcupine` checks generated histories and
+//! the files in each subfolder of `FOLDER`. Without the variable, it checks only the generated ones. The benchmark
+//! fails if a verdict differs from porcupine's or if the checker exceeds its time limits. If Go is not installed, the
+//! comparison is skipped.
 
 mod made;
 
@@ -16,19 +17,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// How often each history is judged; the shortest time counts.
+/// Number of times each history is checked. The shortest time is reported.
 const RUNS: u32 = 20;
 
-/// Limits by what a group's name begins with: milliseconds for all its histories.
+/// Time limits in milliseconds for all histories of a group, by prefix of the group's name.
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
-/// Files that belong together.
+/// History files that are reported as one table row.
 struct Group {
     name: String,
     files: Vec<PathBuf>,
 }
 
-/// What one of the two took for a file, and whether it found an order.
+/// Results of one checker by file: whether the history is linearizable, and how long the check took.
 type Times = BTreeMap<PathBuf, (bool, Duration)>;
 
 #[expect(
@@ -105,7 +106,7 @@ fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Writes histories of 50 clients into a directory.
+/// Generates histories of 50 clients and writes them to `directory`.
 fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
@@ -131,7 +132,7 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     Ok(groups)
 }
 
-/// The folders in a folder, each with its histories.
+/// Returns one group for each subfolder of `folder`.
 fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;
@@ -151,7 +152,7 @@ fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     Ok(groups)
 }
 
-/// Builds the program that runs porcupine; nothing where there is no Go.
+/// Builds the Go program that runs porcupine. Returns `None` if Go is not installed.
 #[expect(
     clippy::print_stdout,
     reason = "whoever reads the figures wants to know why some are missing"

@@ -1,7 +1,7 @@
-//! Whether the judge can take a big history: makes one of a million calls, judges it on one thread, writes it to a file
-//! and reads it again, and fails if that takes too long or the process too much memory.
+//! Measures the checker on a large history. The benchmark generates a million calls, checks them on one thread, writes
+//! them to a file and reads them back. It fails if a time or memory limit is exceeded.
 //!
-//! `cargo bench -p gatehouse-judge --bench judge` prints the figures; a number of calls may follow `--`.
+//! Run it with `cargo bench -p gatehouse-judge --bench judge`. A number of calls may follow `--`.
 
 mod memory;
 
@@ -15,16 +15,16 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Calls unless the command line says otherwise.
+/// Default number of calls.
 const CALLS: u64 = 1_000_000;
 
-/// Most seconds of one processor that judging a million calls may take.
+/// Maximum CPU time for checking a million calls, in seconds.
 const SECONDS_MAX: f64 = 5.0;
 
-/// The same for reading their file of some 700 megabytes: it is parsed and checked line by line.
+/// Maximum CPU time for parsing and validating the file of a million calls (about 700 MB), in seconds.
 const READ_SECONDS_MAX: f64 = 10.0;
 
-/// Most memory that the process may ever hold, the history included, for a million calls.
+/// Maximum peak memory of the process for a million calls, including the history, in KiB.
 const PEAK_KIB_MAX: u64 = 1 << 20;
 
 #[expect(
@@ -62,7 +62,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     if !right {
         println!("the verdict is not ok: {}", verdict.sentence);
     }
-    // A smaller history must keep the smaller limit; a larger one shows where it ends.
+    // The time limits scale with the number of calls. The memory limit applies only up to the default size.
     let share = f64::from(u32::try_from(calls)?) / f64::from(u32::try_from(CALLS)?);
     let fast = seconds <= SECONDS_MAX * share.max(0.1)
         && read_seconds <= READ_SECONDS_MAX * share.max(0.1);
@@ -85,7 +85,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     })
 }
 
-/// Writes the history to a file and reads that; gives how many seconds of one processor the reading took.
+/// Saves the history to a file and loads it again. Returns the CPU time of the load, in seconds.
 #[expect(
     clippy::print_stdout,
     reason = "the figures are what this program is for"
@@ -111,7 +111,7 @@ fn read_again(history: History) -> Result<f64, Box<dyn Error>> {
     Ok(seconds)
 }
 
-/// How long this thread has been on a processor: what others do on the machine does not count.
+/// Returns the CPU time of this thread in seconds, which other load on the machine does not affect.
 fn processor_seconds() -> Result<f64, Box<dyn Error>> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanos: u64 = stat.split(' ').next().unwrap_or_default().parse()?;

@@ -1,8 +1,9 @@
-//! How long the judge's search takes without any hint: 2,000 calls of 16 clients, a third of the answers lost, on right
-//! histories and on those in which one put was carried out that should have been refused.
+//! Measures the search for an order from client observations alone. Each history has 2,000 calls from 16 clients, with
+//! up to a third of the responses lost. It is either correct or contains one successful put that should have been
+//! denied.
 //!
-//! `cargo bench -p gatehouse-judge --bench search` prints verdicts, seconds and the peak of memory so far, and fails if a
-//! history is not settled or takes too long.
+//! `cargo bench -p gatehouse-judge --bench search` prints verdicts, times and peak memory. It fails if a history stays
+//! undecided or takes too long.
 
 mod memory;
 
@@ -13,7 +14,7 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// As the judge has it where the search alone judges.
+/// Same budget as the checker uses for histories without member records.
 const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
@@ -21,7 +22,7 @@ const BUDGET: Budget = Budget {
 
 const SEEDS: u64 = 12;
 
-/// Most seconds that one history may take.
+/// Maximum time for one history, in seconds.
 const SECONDS_MAX: f64 = 30.0;
 
 #[expect(

@@ -1,5 +1,5 @@
-//! A model of one's own: locks, each held by one client at a time. Two clients are told that they have the same lock, and the
-//! judge says which answers cannot both be right.
+//! Example of a custom model: a lock service in which one client at a time holds each lock. Two clients acquire the
+//! same lock, and the checker reports the responses that conflict.
 
 use gatehouse_judge::linearizability::{History, Model, check};
 use gatehouse_judge::verdict::Verdict;
@@ -15,9 +15,9 @@ enum Call {
 
 impl Model for Locks {
     type Call = Call;
-    /// Whether the service did it.
+    /// Whether the call succeeded.
     type Answer = bool;
-    /// Who has the lock.
+    /// The client that holds the lock, if any.
     type State = Option<u32>;
 
     fn begin(&self) -> Option<u32> {
@@ -58,7 +58,7 @@ impl Model for Locks {
     }
 }
 
-/// Client 2 is told that it has the lock before client 1 gives it back.
+/// Checks a history in which client 2 acquires the lock before client 1 releases it.
 fn two_holders() -> Verdict {
     let mut history = History::<Locks>::new();
     let name = "door";

@@ -1,12 +1,12 @@
-//! What time members took it to be. Only signed tokens depend on it: they say when their time is over, and each member looks
-//! at its own clock.
+//! Wall clocks of the members. Only JWTs depend on them: a JWT carries its expiry time, and each member compares that
+//! with its own clock.
 
 use crate::record::{Event, What};
 use std::collections::BTreeMap;
 
 const MILLION: i128 = 1_000_000;
 
-/// A clock from the moment on at which it was turned.
+/// Offset and drift of a member's clock from `at_us` until the next adjustment.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turn {
     at_us: u64,
@@ -15,7 +15,7 @@ struct Turn {
 }
 
 impl Turn {
-    /// What the clock shows, microseconds since a right one showed the start of the run.
+    /// Returns the clock's reading at virtual time `at_us`, in microseconds since the start of the run.
     fn shows(self, at_us: u64) -> i64 {
         let since = i128::from(at_us.saturating_sub(self.at_us));
         let drifted = since * i128::from(self.drift_ppm) / MILLION;
@@ -24,12 +24,12 @@ impl Turn {
     }
 }
 
-/// Every member's clock, as far as the history tells.
+/// Clock adjustments of each member, as recorded in the history.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clocks(BTreeMap<u64, Vec<Turn>>);
 
 impl Clocks {
-    /// All that a history tells of clocks.
+    /// Collects all clock adjustments from `events`.
     pub(crate) fn of(events: &[Event]) -> Clocks {
         let mut clocks = Clocks::default();
         for event in events {
@@ -38,7 +38,7 @@ impl Clocks {
         clocks
     }
 
-    /// Takes note of the next event.
+    /// Records `event` if it is a clock adjustment. Events must be passed in order.
     pub(crate) fn take(&mut self, event: &Event) {
         if let What::Clock {
             member,
@@ -55,7 +55,7 @@ impl Clocks {
         }
     }
 
-    /// The earliest and the latest that a member's clock showed between two moments, both included.
+    /// Returns the lowest and highest reading of a member's clock from `from_us` to `to_us`, inclusive.
     pub(crate) fn during(&self, member: u64, from_us: u64, to_us: u64) -> (i64, i64) {
         let turns = self.0.get(&member).map_or(&[][..], Vec::as_slice);
         let all = std::iter::once(Turn::default()).chain(turns.iter().copied());
@@ -95,7 +95,7 @@ mod tests {
         assert_eq!(clocks.during(2, 10, 20), (10, 20));
         assert_eq!(clocks.during(2, 1_500, 2_000), (2_050, 2_600));
         assert_eq!(clocks.during(2, 4_000, 4_000), (2_000, 2_000));
-        // Before and after it was set back.
+        // The interval includes the moment at which the clock was set back.
         assert_eq!(clocks.during(2, 2_000, 4_000), (1_000, 3_700));
     }
 }

@@ -467,7 +467,8 @@ pub fn examine_briefly(history: &History) -> Judgement {
 /// Predecessor of [`history_file::load_history`](crate::history_file::load_history).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history`")]
 pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     read_history_unless(path, &|_| None)
@@ -476,7 +477,8 @@ pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
 /// Predecessor of [`history_file::load_history_unless`](crate::history_file::load_history_unless).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history_unless`")]
 pub fn read_history_unless(
     path: impl AsRef<Path>,
@@ -490,7 +492,8 @@ pub fn read_history_unless(
 /// Predecessor of [`history_file::load_history_from`](crate::history_file::load_history_from).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history_from`")]
 pub fn read_history_from(
     file: &Path,
@@ -512,7 +515,7 @@ pub fn read_history_from(
 /// Predecessor of [`history_file::save_history`](crate::history_file::save_history).
 ///
 /// # Errors
-/// [`HistoryError::Io`].
+/// Returns [`HistoryError::Io`] if the file cannot be written.
 #[deprecated(note = "use `history_file::save_history`")]
 pub fn write_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
     history_file::save_history(path, &history.into())

@@ -1,16 +1,17 @@
-//! Opens a file that a person named. Only a file: whoever opens a FIFO waits until somebody else opens its other end,
-//! perhaps for ever, and a device may have no end.
+//! Opens an input file named by the user. Only regular files are accepted: opening a FIFO can block forever, and a
+//! device may never reach its end.
 
 use std::fs::{File, FileType};
 use std::io;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 
-/// Opens the file at `path` for reading. What the shell has opened already (`/dev/stdin`, `/dev/fd/63` of `<(…)`) may be
-/// of any kind: somebody stands at the other end.
+/// Opens the regular file at `path` for reading. A descriptor that the shell has already opened (`/dev/stdin`, or
+/// `/dev/fd/63` from `<(…)`) may be of any type, because its other end is connected.
 ///
 /// # Errors
-/// The system's, or that this is no file, and what it is.
+/// Returns the operating system's error, or an `InvalidInput` error that names the file type if `path` is not a regular
+/// file.
 pub fn open(path: &Path) -> io::Result<File> {
     let kind = std::fs::metadata(path)?.file_type();
     match other_than_a_file(kind) {

@@ -1,4 +1,5 @@
-//! The two ways of judging put together: by the members' records where there are any, and by what clients saw alone.
+//! Entry points of the checker. A history is checked against the members' records if it has any, and otherwise from the
+//! clients' observations alone.
 
 use crate::checker::{Case, Staleness};
 use crate::record::{Failure, History};
@@ -6,28 +7,32 @@ use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// What the judge says of a run.
+/// Result of checking a run: the verdict and measurements.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Judgement {
-    /// Whether anything was wrong.
+    /// Verdict on the run.
     pub verdict: Verdict,
-    /// How long revocations took to reach every member.
+    /// Time that revocations took to reach every member.
     pub staleness: Staleness,
 }
 
-/// Judges a run. The verdict is `Ok`, `Violation` or `Undecided`, unless the history says at its end that the run failed in
-/// another way, such as `Stuck`; the same history always gets the same one. It is `Undecided` when the history contradicts itself or leaves out what the answer needs, and never `Ok` then.
+/// Checks a run and returns the verdict. The same history always gets the same verdict.
+///
+/// The verdict is `Ok`, `Violation` or `Undecided`, unless the history's last event records another failure, such as
+/// `Stuck`. A history that contradicts itself or lacks necessary information is `Undecided`, never `Ok`.
 pub fn verdict_of(history: &History) -> Verdict {
     assess(history).verdict
 }
 
-/// Judges a run, and measures it. A history without members' records is judged by the [search](crate::search) alone, which
-/// also comments on violations and doubts a sample of what passes.
+/// Checks a run and measures its staleness.
+///
+/// A history without member records is checked by the [search](crate::search) alone. For other histories, the search
+/// adds explanations to violations and cross-checks a sample of those that pass.
 pub fn assess(history: &History) -> Judgement {
     at_its_end(history, with_v2(history, examine_v3))
 }
 
-/// Judges what was asked over v2 by itself, and everything else by `examine`. What is wrong over v3 is said first.
+/// Checks the v2 calls separately, and all other events with `examine`. A v3 violation takes precedence.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(apart) = v2::apart(history) else {
         return examine(history);
@@ -47,7 +52,7 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     }
 }
 
-/// Adds what the run itself noticed, which comes after what is wrong with the answers.
+/// Applies the failure that the run itself recorded, if any. A violation found by the checker takes precedence.
 fn at_its_end(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
@@ -79,8 +84,8 @@ fn examine_v3(history: &History) -> Judgement {
     }
 }
 
-/// Judges a run by the members' records where there are any, without what the [search](crate::search) has to say of it
-/// besides: that takes longer than all the rest.
+/// Checks a run like [`assess`], but skips the cross-check by the [search](crate::search), which takes longer than all
+/// other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
     at_its_end(history, with_v2(history, examine_v3_briefly))
 }
@@ -94,7 +99,7 @@ fn examine_v3_briefly(history: &History) -> Judgement {
     Judgement { verdict, staleness }
 }
 
-/// Whether the history is free of the defects that make it unfit for judging.
+/// Returns whether the history is well-formed enough to be checked.
 #[cfg(test)]
 pub(crate) fn is_sound(history: &History) -> bool {
     Case::open(history).is_ok()

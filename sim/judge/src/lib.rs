@@ -1,5 +1,5 @@
-//! The judge of what clients saw. Calls and answers go in, in the order in which they happened, and out comes whether one order of
-//! the calls explains every answer; if none does, which calls cannot be put in order.
+//! A linearizability checker for client histories. Given calls and responses in real-time order, it decides whether a
+//! single order of the calls explains every response. If none does, it reports the calls that conflict.
 //!
 //! ```
 //! use gatehouse_judge::linearizability::{History, check};
@@ -23,13 +23,13 @@
 //! ]);
 //! ```
 //!
-//! Whatever clients call can be judged once it is described as a [`Model`](linearizability::Model):
-//! `examples/lock_service.rs` does that for locks. [`jepsen`] reads what others have recorded.
+//! Any system can be checked once it is described as a [`Model`](linearizability::Model); `examples/lock_service.rs`
+//! does this for locks. [`jepsen`] reads histories recorded by other tools.
 //!
 //! # Authentication and authorisation
 //!
-//! Of a run of Gatehouse, the judge says whether every decision about who may do what was right. It reads the history and nothing
-//! else; it knows neither the server nor the simulator.
+//! For a run of Gatehouse, the checker verifies every authentication and authorisation decision. It reads only the
+//! history and depends on neither the server nor the simulator.
 //!
 //! ```
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
@@ -48,42 +48,42 @@
 //! assert_eq!(verdict.calls, [1]);
 //! ```
 //!
-//! Modules stand in the order in which they know each other: what stands above knows nothing of what stands below.
+//! The modules are declared in dependency order: each one uses only those declared above it.
 
-// Text, numbers, chance, files.
+// Utilities: files, maps, random numbers and strings.
 pub mod input_file;
 mod numbered;
 mod random;
 pub mod text;
 
-// What the judge says.
+// Verdicts.
 pub mod verdict;
 
-// Any object that clients call.
+// The generic linearizability checker and its models.
 pub mod linearizability;
 pub mod objects;
 
-// What happened, and how it is told.
+// Histories: types, file format, validation and formatting.
 pub mod history_file;
 pub mod record;
 mod sequence;
 pub mod words;
 
-// What others have recorded.
+// Histories recorded by other tools.
 pub mod jepsen;
 
-// What time it was for whom.
+// The members' clocks.
 mod clocks;
 
-// What should have happened.
+// The reference model of etcd's behaviour.
 mod model;
 mod noncommittal;
 mod sameness;
 
-// What was asked over v2.
+// Checks for the v2 API.
 mod v2;
 
-// What comes of both.
+// Checks that compare a history with the model, coverage points and generated histories.
 mod checker;
 mod judgement;
 pub mod marks;

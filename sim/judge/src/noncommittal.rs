@@ -1,9 +1,9 @@
-//! Refusals that say nothing of any state.
+//! Error responses that reveal nothing about the replicated state.
 
 use crate::model::Refusal;
 use crate::record::Op;
 
-/// Codes of answers that refuse nothing in particular: the cluster could not, now.
+/// gRPC codes of transient failures: the cluster could not serve the request at that moment.
 const CANNOT_NOW: [&str; 5] = [
     "Unavailable",
     "ResourceExhausted",
@@ -12,7 +12,7 @@ const CANNOT_NOW: [&str; 5] = [
     "Aborted",
 ];
 
-/// Refusals for the form of the request, which no state can explain or contradict.
+/// Errors for malformed requests. They do not depend on the state.
 const BAD_FORM: [&str; 6] = [
     "lease is provided",
     "key is not provided",
@@ -22,31 +22,32 @@ const BAD_FORM: [&str; 6] = [
     "request is too large",
 ];
 
-/// Refusal of a learner. Whether the member was one is checked with its status.
+/// Error that a learner returns. The member status check verifies that the member was a learner.
 pub(crate) const LEARNER: &str = "rpc not supported for learner";
 
-/// What somebody is told whose key is gone from a queue. Whether that was right is asked where queues are looked at.
+/// Errors for a client whose key is missing from a lock or election queue. The queue check verifies them.
 const OUT_OF_QUEUE: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
 
-/// Error of a waiter whose key has been deleted.
+/// Error for a lock or election waiter whose key has been deleted.
 pub(crate) const SESSION_EXPIRED: &str = "mutex: session is expired";
 
-/// Error of a client that proclaims a value and does not lead.
+/// Error for a Proclaim call from a client that is not the election's leader.
 pub(crate) const NOT_LEADER: &str = "election: not leader";
 
-/// Whether a refusal says nothing about any state: it is about the request's form, or the cluster could not, now.
+/// Whether an error response reveals nothing about the state, such as a validation error or a transient failure.
 pub(crate) fn tells_nothing(op: &Op, code: &str, message: &str) -> bool {
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     if text == Refusal::UserEmpty.text() {
-        // The same text refuses an empty name in a request and a caller without one.
+        // etcd uses this text both for an empty name in UserAdd and for an anonymous caller.
         return matches!(op, Op::UserAdd { user, .. } if user.is_empty());
     }
     BAD_FORM.contains(&text)
         || text == LEARNER
         || OUT_OF_QUEUE.contains(&text)
-        // Who the members are is no state that other answers tell of.
+        // Other responses do not reveal the membership, so they cannot contradict these errors.
         || Refusal::from_message(text).is_some_and(Refusal::is_about_members)
-        // A full table refuses at an entry; without one, too much else was waiting.
+        // A full token table rejects a login at its log entry. Without an entry, this error means that the member was
+        // overloaded.
         || text == Refusal::TooManyTokens.text()
         || (CANNOT_NOW.contains(&code) && Refusal::from_message(text).is_none())
 }

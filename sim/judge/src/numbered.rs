@@ -1,20 +1,21 @@
-//! A map from numbers that mostly follow each other (calls, log indices) to what is known of them. In a sound history it
-//! is a list; a number that is far out, which only a hostile file has, costs a tree node and never an allocation of its
-//! own size.
+//! A map for keys that are mostly consecutive, such as call numbers and log indices.
+//!
+//! For a valid history, the map is a vector. An outlying key, which only a malformed file contains, costs one tree node
+//! instead of an allocation proportional to the key.
 
 use std::collections::BTreeMap;
 
-/// How many places the list may have beyond twice what it holds.
+/// Number of slots that the vector may have beyond twice the number of values.
 const SLACK: u64 = 1024;
 
-/// Values by number, in order of the numbers.
+/// An ordered map with `u64` keys, optimised for consecutive keys.
 #[derive(Clone, Debug)]
 pub(crate) struct Numbered<T> {
-    /// Values of the numbers below its length.
+    /// Values indexed by key, for keys below the vector's length.
     near: Vec<Option<T>>,
-    /// Values of all other numbers.
+    /// Values of all larger keys.
     far: BTreeMap<u64, T>,
-    /// How many values there are.
+    /// Total number of values.
     count: u64,
 }
 
@@ -29,7 +30,7 @@ impl<T> Default for Numbered<T> {
 }
 
 impl<T> Numbered<T> {
-    /// The value of a number.
+    /// Returns the value for a key.
     pub(crate) fn get(&self, number: &u64) -> Option<&T> {
         match self.place(*number) {
             Some(place) => self.near[place].as_ref(),
@@ -37,7 +38,7 @@ impl<T> Numbered<T> {
         }
     }
 
-    /// The value of a number, to change it.
+    /// Returns a mutable reference to the value for a key.
     pub(crate) fn get_mut(&mut self, number: &u64) -> Option<&mut T> {
         match self.place(*number) {
             Some(place) => self.near[place].as_mut(),
@@ -45,17 +46,17 @@ impl<T> Numbered<T> {
         }
     }
 
-    /// Whether the number has a value.
+    /// Returns whether the map has a value for the key.
     pub(crate) fn contains_key(&self, number: &u64) -> bool {
         self.get(number).is_some()
     }
 
-    /// Whether no number has a value.
+    /// Returns whether the map has no values.
     pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Sets the value of a number, and gives the one it had.
+    /// Inserts a value and returns the key's previous value.
     pub(crate) fn insert(&mut self, number: u64, value: T) -> Option<T> {
         self.reach(number);
         let old = match self.place(number) {
@@ -66,14 +67,14 @@ impl<T> Numbered<T> {
         old
     }
 
-    /// All values with their numbers.
+    /// Iterates over keys and values in key order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
         let near = (0..).zip(&self.near);
         let near = near.filter_map(|(number, value)| value.as_ref().map(|value| (number, value)));
         near.chain(self.far.iter().map(|(number, value)| (*number, value)))
     }
 
-    /// All values.
+    /// Iterates over the values in key order.
     pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
         self.iter().map(|(_, value)| value)
     }
@@ -83,7 +84,7 @@ impl<T> Numbered<T> {
         (place < self.near.len()).then_some(place)
     }
 
-    /// Makes the list long enough for a number, unless that would leave it mostly empty.
+    /// Grows the vector to cover the key `number`, unless that would leave it mostly empty.
     fn reach(&mut self, number: u64) {
         let Some(length) = usize::try_from(number).ok().and_then(|n| n.checked_add(1)) else {
             return;
@@ -106,7 +107,7 @@ impl<T> Numbered<T> {
 impl<T> std::ops::Index<&u64> for Numbered<T> {
     type Output = T;
 
-    /// The value of a number that is known to have one.
+    /// Returns the value for a key. Panics if the key is absent.
     fn index(&self, number: &u64) -> &T {
         self.get(number).expect("the number has a value")
     }
@@ -116,7 +117,7 @@ impl<T> std::ops::Index<&u64> for Numbered<T> {
 mod tests {
     use super::*;
 
-    /// Inserts the numbers, in this order, and compares with a plain map after each.
+    /// Inserts the keys in order, and compares the map with a `BTreeMap` after each insertion.
     fn check(numbers: impl IntoIterator<Item = u64>) -> Numbered<u64> {
         let (mut ours, mut plain) = (Numbered::default(), BTreeMap::new());
         assert!(ours.is_empty());
@@ -143,7 +144,7 @@ mod tests {
         check(1..5000);
         check((1..5000).rev());
         check([7, 7, u64::MAX, 0, u64::MAX, 1 << 40, 3]);
-        // Far out at first, and in reach once there are enough.
+        // These keys start in the sparse part and move to the vector as the map fills.
         check([4000, 3000, 5000].into_iter().chain(0..2500));
         let mixed = (0..5000_u64).map(|number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 51);
         check(mixed);

@@ -1,11 +1,12 @@
-//! A small generator of its own (SplitMix64), so that what is made up is the same everywhere.
+//! A small random number generator (SplitMix64). The crate has its own so that generated data is the same on every
+//! platform.
 
-/// A stream of numbers that its seed decides.
+/// Seeded SplitMix64 random number generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(pub u64);
 
 impl Random {
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub(crate) fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.0;
@@ -14,34 +15,34 @@ impl Random {
         word ^ (word >> 31)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a random number below `bound`, which must be at least 1.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.draw() % bound
     }
 
-    /// A number from `low` to `high`, both included.
+    /// Returns a random number in `low..=high`.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
-    /// True in so many of a hundred.
+    /// Returns true with a probability of `percent` in 100.
     pub(crate) fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// True in so many of a thousand.
+    /// Returns true with a probability of `of_thousand` in 1000.
     pub(crate) fn rarely(&mut self, of_thousand: u64) -> bool {
         self.below(1000) < of_thousand
     }
 
-    /// One of `choices`, of which there is at least one.
+    /// Returns a random element of `choices`, which must not be empty.
     pub(crate) fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
         let index = self.below(choices.len() as u64);
         choices[usize::try_from(index).unwrap_or(0)]
     }
 }
 
-/// How many cases a test tries that takes long: `few`, or `many` where `GATEHOUSE_THOROUGH` is set, as it is every night.
+/// Selects the size of a slow test: `many` if `GATEHOUSE_THOROUGH` is set, as in the nightly run, and `few` otherwise.
 #[cfg(test)]
 pub(crate) fn thorough<T>(few: T, many: T) -> T {
     if std::env::var_os("GATEHOUSE_THOROUGH").is_some() {

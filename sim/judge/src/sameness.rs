@@ -1,9 +1,10 @@
-//! Whether two answers say the same.
+//! Compares a recorded response with the one that the model expects.
 
 use crate::record::{Op, Reply};
 
-/// Whether two answers to `op` say the same. The header's revision is part of every data call's answer; an auth call's
-/// history need not hold it.
+/// Whether the recorded and the expected response to `op` are equivalent.
+///
+/// The header revision must match for every key-value call. For auth calls, the history may omit it.
 pub(crate) fn is_same(op: &Op, told: &Reply, right: &Reply) -> bool {
     match op {
         Op::Put { .. }
@@ -12,11 +13,11 @@ pub(crate) fn is_same(op: &Op, told: &Reply, right: &Reply) -> bool {
         | Op::GetWith { .. }
         | Op::Delete { .. }
         | Op::Txn { .. } => told.revision == right.revision && has_same_content(told, right),
-        // What it was told after its creation is judged with the open watches.
+        // The watch check covers the events that follow the watch's creation.
         Op::WatchWith { .. } | Op::Status {} => told.revision == right.revision,
-        // Its leaders are judged with the other observers.
+        // The observer check covers the leaders in the response.
         Op::Observe { .. } => true,
-        // Histories of earlier releases name no members, and the search from clients' calls alone knows none.
+        // Histories from earlier releases list no members, and the client-only search does not know the membership.
         Op::MemberList { serializable }
             if right.names.is_empty() || told.names.is_empty() && !serializable =>
         {
@@ -29,7 +30,8 @@ pub(crate) fn is_same(op: &Op, told: &Reply, right: &Reply) -> bool {
     }
 }
 
-/// How long a lease lives at least depends on how the members are set up, so one may be granted more than it asked for.
+/// Whether two lease TTLs match. The minimum TTL depends on the members' configuration, so a member may grant more than
+/// was requested.
 fn is_same_ttl(told: Option<i64>, right: Option<i64>) -> bool {
     match (told, right) {
         (Some(told), Some(right)) if right > 0 => told >= right,
@@ -38,7 +40,7 @@ fn is_same_ttl(told: Option<i64>, right: Option<i64>) -> bool {
 }
 
 fn has_same_content(told: &Reply, right: &Reply) -> bool {
-    // The rules fix which permissions a role lists, but for equal keys not their order.
+    // etcd's rules define which permissions a role lists, but not the order of those with equal keys.
     let sorted = |reply: &Reply| {
         let mut permissions = reply.permissions.clone();
         permissions.sort();

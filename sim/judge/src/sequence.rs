@@ -1,6 +1,8 @@
-//! What the events so far allow the next one to be. A history that was put out of order tells of a run that cannot have
-//! been, so it is refused where that shows first, and never judged: by the reader of files, which adds the place, and by
-//! the judge for a history that never was a file.
+//! Validates the order of the events in a history.
+//!
+//! A history whose events are out of order describes an impossible run, so it is rejected at the first such event and
+//! is never checked. The file reader runs this validation and adds the position. The checker runs it for histories
+//! built in memory.
 
 use crate::numbered::Numbered;
 use crate::record::{Applied, Event, Header, Messages, Op, Signed, What};
@@ -8,12 +10,12 @@ use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
-/// Why an event cannot come next.
+/// Reason why an event cannot follow the preceding events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Defect {
-    /// In a sentence.
+    /// Error message.
     pub(crate) what: String,
-    /// The event's field that is at fault.
+    /// Name of the offending field of the event.
     pub(crate) field: &'static str,
 }
 
@@ -27,37 +29,37 @@ fn defect<T>(field: &'static str, what: String) -> Result<T, Defect> {
     Err(Defect { what, field })
 }
 
-/// A call that was sent.
+/// State of a call that has been sent.
 #[derive(Debug)]
 struct Known {
     client: Text,
     member: u64,
-    /// Whether others may present its token: a login's, or one that was signed with what the call told.
+    /// Whether other calls may present a token from this call: it is a login, or a JWT was signed using its response.
     gives_token: bool,
     has_ended: bool,
 }
 
-/// The events so far.
+/// Validates each event of a history against the events before it.
 #[derive(Debug)]
 pub(crate) struct Sequence {
-    /// How many members there are, from 1; 0 if the header does not say, which no file's does.
+    /// Number of members, which are numbered from 1. Zero disables the member checks; a history file never has zero.
     members: u64,
     last_us: u64,
     calls: Numbered<Known>,
-    /// The call that each client waits for.
+    /// The pending call of each client.
     waiting: BTreeMap<Text, u64>,
-    /// The call of each request id.
+    /// Call numbers by request id.
     proposals: BTreeMap<u64, u64>,
-    /// Request ids of applied entries that nobody had proposed before.
+    /// Request ids of entries that were applied without an earlier `Proposed` event.
     unproposed: BTreeSet<u64>,
-    /// The last index that any member has applied. What an entry is shows when the first of them does.
+    /// Highest index that any member has applied. Only the first application of an entry is recorded here.
     applied: u64,
     /// Log indices of logins that any member has applied.
     logins: BTreeSet<u64>,
 }
 
 impl Sequence {
-    /// Nothing so far.
+    /// Creates a validator that has seen no events.
     pub(crate) fn new(header: &Header) -> Sequence {
         Sequence {
             members: header.members,
@@ -71,10 +73,10 @@ impl Sequence {
         }
     }
 
-    /// Takes note of the next event.
+    /// Validates the next event and records it.
     ///
     /// # Errors
-    /// Why it cannot come next.
+    /// Returns an error if the event cannot follow the preceding events.
     pub(crate) fn follow(&mut self, event: &Event) -> Result<(), Defect> {
         let Event { at_us, what } = event;
         if *at_us < self.last_us {
@@ -187,7 +189,7 @@ impl Sequence {
         Ok(())
     }
 
-    /// Nobody holds a token before its login has ended.
+    /// Checks that the call that issued a token has ended before the token is used.
     fn check_token(&self, call: u64, login: u64) -> Result<(), Defect> {
         let what = match self.calls.get(&login) {
             Some(known) if !known.gives_token => {
@@ -201,7 +203,7 @@ impl Sequence {
         defect("token", what)
     }
 
-    /// A token is signed with what its call told, so after that.
+    /// Checks that the call has ended, because a JWT is signed using the call's response.
     fn sign(&mut self, signed: &Signed) -> Result<(), Defect> {
         let call = signed.call;
         let known = self.known(call, "gives a signed token")?;
@@ -247,7 +249,7 @@ impl Sequence {
         if is_first && request_id != 0 && !self.proposals.contains_key(&request_id) {
             self.unproposed.insert(request_id);
         }
-        // An entry speaks of tokens only after somebody has applied the logins that gave them.
+        // An entry can refer to a token only after some member has applied the login that issued it.
         let index = |note: &&u64| !self.logins.contains(note);
         let named = applied.tokens.iter().map(|note| &note.login_index);
         if let Some(login) = named.clone().find(index) {
@@ -272,7 +274,7 @@ impl Sequence {
 }
 
 impl Known {
-    /// Nobody but the member that a call was sent to has anything to do with it.
+    /// Checks that `member` is the member to which the call was sent.
     fn takes(&self, call: u64, member: u64) -> Result<(), Defect> {
         if member == self.member {
             return Ok(());

@@ -1,5 +1,7 @@
-//! Text that is cheap to keep a million times: names, kinds, decisions and keys come back in almost every event of a
-//! history, so equal short texts share one allocation, and a copy is a count.
+//! Interned, reference-counted strings.
+//!
+//! Names, kinds, decisions and keys recur in almost every event of a history. Equal short strings therefore share one
+//! allocation, and a clone only increments a count.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -9,34 +11,33 @@ use std::fmt;
 use std::ops::Deref;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Longest text that is looked up among those that this thread has made, in bytes: above names and keys, below values
-/// worth counting.
+/// Maximum length of an interned string, in bytes. It covers names and keys but not large values.
 const SHARED_BYTES_MAX: usize = 64;
 
-/// Places for texts to share, per thread. A text that finds its place taken by another one moves in, so the memory is
-/// bounded whatever a file holds.
+/// Number of slots in each thread's intern table. A new string evicts the one in its slot, so memory use is bounded for
+/// any input.
 const PLACES: usize = 4096;
 
 thread_local! {
     static SHARED: RefCell<Vec<Text>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Immutable text of the size of one pointer. It reads as a `&str`.
+/// An immutable, cheaply cloned string of the size of one pointer. Dereferences to `str`.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(ArcStr);
 
 impl Text {
-    /// The text.
+    /// Returns the text as a string slice.
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
 
-    /// Whether it is the empty text.
+    /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The text, from what this thread has made before if it is there.
+    /// Creates a `Text`, reusing an equal string from this thread's intern table if there is one.
     fn shared(text: &str) -> Text {
         if text.is_empty() {
             return Text::default();
@@ -73,7 +74,7 @@ impl AsRef<str> for Text {
     }
 }
 
-// Equality, order and hash of a text are those of its `str`.
+// `Borrow` requires that `Text` compares, orders and hashes like its `str`, which it does.
 impl Borrow<str> for Text {
     fn borrow(&self) -> &str {
         self.as_str()

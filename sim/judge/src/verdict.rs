@@ -1,43 +1,42 @@
-//! What the judge says about a run.
+//! The checker's verdict on a run.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The judge's answer.
+/// Result of a check, with a description of any failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Verdict {
-    /// In one word.
+    /// Category of the result.
     pub kind: VerdictKind,
-    /// The property that was broken (`P6`), or the layer that could not decide (`history`).
+    /// The violated property (such as `P6`), or the stage that could not decide (such as `history`).
     pub property: Option<String>,
-    /// In one plain sentence, naming the calls: what happened and what should have.
+    /// One sentence that names the calls, and states what happened and what was expected.
     pub sentence: String,
     /// Numbers of the calls that the sentence names.
     pub calls: Vec<u64>,
-    /// For whoever wants to know more: a few calls that cannot be put in order, the state before and after, a
-    /// line each, in plain words.
+    /// Further details, one line each: a small set of calls that cannot be ordered, and the state before and after.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub explanation: Vec<String>,
 }
 
-/// In one word.
+/// Category of a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum VerdictKind {
-    /// Everything was as it should be, and enough was seen to say so.
+    /// No property was violated, and the history contains enough information to confirm that.
     Ok,
-    /// A safety property was broken.
+    /// A safety property was violated.
     Violation,
-    /// Progress was owed and did not come.
+    /// The cluster failed to make progress when it had to.
     Stuck,
-    /// The same seed gave another run.
+    /// The same seed produced two different runs.
     Nondeterminism,
-    /// The judge cannot say: over budget, or the run saw too little.
+    /// The checker could not decide: it ran out of budget, or the history contains too little information.
     Undecided,
 }
 
 impl VerdictKind {
-    /// The word.
+    /// Returns the lowercase name of the category, such as `violation`.
     pub fn word(self) -> &'static str {
         match self {
             VerdictKind::Ok => "ok",
@@ -49,7 +48,7 @@ impl VerdictKind {
     }
 }
 
-/// The word, the property, the sentence.
+/// Formats the verdict as `KIND PROPERTY: SENTENCE`, leaving out the parts that are absent.
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind.word())?;
@@ -64,7 +63,7 @@ impl fmt::Display for Verdict {
 }
 
 impl Verdict {
-    /// Nothing to object.
+    /// Returns a verdict of kind `Ok`.
     pub fn ok() -> Self {
         Verdict {
             kind: VerdictKind::Ok,
@@ -75,7 +74,7 @@ impl Verdict {
         }
     }
 
-    /// A broken property.
+    /// Returns a verdict that reports a violation of `property`.
     pub fn violation(property: &str, sentence: String, calls: Vec<u64>) -> Self {
         Verdict {
             kind: VerdictKind::Violation,

@@ -1,4 +1,4 @@
-//! Words for operations, times and answers, as verdicts, expectations and logs use them.
+//! Formats operations, times and responses for verdicts, expectations and logs.
 
 use crate::record::{
     Change, Compare, Grant, GrantKind, LeaseNote, Op, Outcome, Pair, Reply, TokenNote, V2Ask,
@@ -9,16 +9,16 @@ use serde_json::json;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::{kind, op};
 
-/// Pairs that a sentence shows of an answer; more would hide the point.
+/// Maximum number of key-value pairs shown for one response.
 const PAIRS_SHOWN: usize = 3;
 
-/// `6.120 s`, of a time in microseconds.
+/// Formats a time in microseconds as seconds, such as `6.120 s`.
 pub fn seconds(at_us: u64) -> String {
     let milliseconds = at_us / 1000;
     format!("{}.{:03} s", milliseconds / 1000, milliseconds % 1000)
 }
 
-/// The operation's tag in histories and plans.
+/// Returns the operation's tag in histories and plans, such as `user-add`.
 pub fn op_name(op: &Op) -> &'static str {
     match op {
         Op::Login { .. } => "login",
@@ -75,7 +75,7 @@ pub fn op_name(op: &Op) -> &'static str {
     }
 }
 
-/// The operation with what it is about.
+/// Describes an operation with its arguments and options, such as `put k`.
 pub fn describe_op(op: &Op) -> String {
     let options = match op {
         Op::PutWith { options, .. } => json!(options),
@@ -103,7 +103,7 @@ pub fn describe_op(op: &Op) -> String {
     format!("{} [{}]", subject(op), given.join(" "))
 }
 
-/// The operation without its options.
+/// Describes an operation without its options.
 fn subject(op: &Op) -> String {
     let kind = op_name(op).trim_end_matches("-with");
     match op {
@@ -184,7 +184,7 @@ fn subject(op: &Op) -> String {
     }
 }
 
-/// Who asks, behind what is asked.
+/// Returns the suffix that names the user of a v2 request, such as ` by alice`.
 fn by(user: &str) -> String {
     match user {
         "" => " by a guest".to_owned(),
@@ -192,7 +192,7 @@ fn by(user: &str) -> String {
     }
 }
 
-/// A request of the v2 API.
+/// Describes a request of the v2 API, such as `quorum get /k`.
 pub fn asked(ask: &V2Ask) -> String {
     match ask {
         V2Ask::Put { key, value } => format!("put {key} = {}", value.escape_debug()),
@@ -212,7 +212,7 @@ pub fn asked(ask: &V2Ask) -> String {
     }
 }
 
-/// A transaction with all that stands in it.
+/// Describes a transaction with its comparisons and operations.
 fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> String {
     let compares = compare
         .iter()
@@ -222,7 +222,7 @@ fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> St
     format!("txn of {}", inner.join(", "))
 }
 
-/// An answer's content, shortened.
+/// Summarises the content of a response.
 pub fn reply(reply: &Reply) -> String {
     let mut parts = Vec::new();
     if let Some(auth) = reply.auth {
@@ -238,7 +238,7 @@ pub fn reply(reply: &Reply) -> String {
         parts.push(format!("branch {branch} ({})", inner.join("; ")));
     }
     parts.extend(reply.permissions.iter().map(grant));
-    // The pairs of a watch are those before its changes.
+    // For a watch, `kvs` holds the previous pairs of its events, which are not shown.
     let pairs = if reply.watched.is_some() {
         &[]
     } else {
@@ -268,7 +268,8 @@ pub fn reply(reply: &Reply) -> String {
     parts.join(", ")
 }
 
-/// How a call ended, as what it "was": `refused with PermissionDenied "etcdserver: permission denied"`.
+/// Describes a call's outcome as a phrase that can follow "was", such as `refused with PermissionDenied "etcdserver:
+/// permission denied"`.
 pub fn outcome(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Ok(told) => format!("done with {}", reply(told)),
@@ -281,7 +282,7 @@ pub fn outcome(outcome: &Outcome) -> String {
     }
 }
 
-/// The tokens that an entry names: `15 with 2 reports of use, 18`; each by the index of its login.
+/// Describes the tokens that a log entry names, each by the log index of its login, such as `15 with 2 refreshes, 18`.
 pub fn tokens(notes: &[TokenNote]) -> String {
     let one = |note: &TokenNote| match note.refresh_count {
         0 => note.login_index.to_string(),
@@ -294,7 +295,7 @@ pub fn tokens(notes: &[TokenNote]) -> String {
     notes.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// The lease that an entry names: `7 as renewed at index 12`.
+/// Describes the lease that a log entry names, such as `7 as renewed at index 12`.
 pub fn lease(note: Option<&LeaseNote>) -> String {
     note.map_or_else(
         || "none".to_owned(),
@@ -302,7 +303,7 @@ pub fn lease(note: Option<&LeaseNote>) -> String {
     )
 }
 
-/// `3 changes, ended with "etcdserver: permission denied"`.
+/// Summarises a watch, such as `3 changes, ended with "etcdserver: permission denied"`.
 fn watched(watched: &Watched) -> String {
     let count = watched.changes.len();
     let changes = if count == 1 { "change" } else { "changes" };
@@ -314,7 +315,7 @@ fn watched(watched: &Watched) -> String {
     format!("{count} {changes}, {end}")
 }
 
-/// `/app/x=1 of revision 7`, or `deletion of /app/x of revision 8`.
+/// Describes a watch event, such as `/app/x=1 of revision 7` or `the deletion of /app/x of revision 8`.
 pub fn change(change: &Change) -> String {
     let (key, revision) = (change.key.escape_debug(), change.revision);
     match &change.value {
@@ -323,7 +324,7 @@ pub fn change(change: &Change) -> String {
     }
 }
 
-/// `/app/x=1 of revision 7`.
+/// Describes a key-value pair, such as `/app/x=1 of revision 7`.
 pub fn pair(pair: &Pair) -> String {
     format!(
         "{}={} of revision {}",
@@ -333,7 +334,7 @@ pub fn pair(pair: &Pair) -> String {
     )
 }
 
-/// `readwrite /app/../app0`.
+/// Describes a permission, such as `readwrite /app/../app0`.
 pub fn grant(grant: &Grant) -> String {
     let kind = match grant.kind {
         GrantKind::Read => "read",

@@ -1,15 +1,17 @@
-//! Two workers count finished jobs in etcd, one at a time, thanks to a lock. Whoever holds it reads the number and writes the next one.
+//! Shows how a lock without fencing loses an update. Two workers count finished jobs in etcd. The worker that holds the
+//! lock reads the counter and writes the next value.
 //!
-//! The lock belongs to a lease, and a lease ends when its holder is silent for too long: a long pause is enough. The other worker takes
-//! the lock, counts on, and then the first one wakes up and writes what it had worked out before. A job is lost. This looks for a seed on
-//! which that happens:
+//! The lock is tied to a lease, which expires if its holder is paused for long enough. The other worker then takes the
+//! lock and increments the counter. When the first worker resumes, it writes the stale value that it computed before
+//! the pause, and a job is lost. The first command below searches for a seed on which that happens:
 //!
 //! ```text
 //! cargo run -p gatehouse-madsim --features etcd-client --example unfenced_worker
 //! cargo run -p gatehouse-madsim --features etcd-client --example unfenced_worker -- fenced
 //! ```
 //!
-//! The second command finds none: there a worker writes in a transaction that asks whether its key in the lock's queue still exists.
+//! The second command finds no such seed, because each worker writes in a transaction that checks that its lock key
+//! still exists.
 
 extern crate simulated_tokio as tokio;
 
@@ -37,15 +39,16 @@ fn main() {
     }
 }
 
-/// The first seed on which a job is lost, with how many were finished and counted.
+/// Returns the first seed on which a job is lost, with the number of finished jobs and the counter's final value.
 fn lost_job(is_fenced: bool) -> Option<(u64, u32, u32)> {
     for seed in SEEDS {
-        // A thread of its own for each seed, so that none inherits anything.
+        // Run each seed on its own thread, so that no thread-local state carries over.
         let run = std::thread::spawn(move || {
             Runtime::with_seed_and_config(seed, madsim::Config::default()).block_on(run(is_fenced))
         });
         let (finished, counted) = run.join().expect("the simulation ends");
-        // One whose answer was lost is done and counted twice, which is another story.
+        // Only a counter that is too low shows a lost job. It can also be too high, because a job whose response was
+        // lost is counted twice.
         if counted < finished {
             return Some((seed, finished, counted));
         }
@@ -53,7 +56,7 @@ fn lost_job(is_fenced: bool) -> Option<(u64, u32, u32)> {
     None
 }
 
-/// Gives how many jobs were finished and counted, and what the count is.
+/// Runs one simulation. Returns the number of jobs that the workers report as finished, and the counter's final value.
 async fn run(is_fenced: bool) -> (u32, u32) {
     let handle = Handle::current();
     let etcd = Cluster::new(3).auth("secret").start(&handle).await;
@@ -64,7 +67,7 @@ async fn run(is_fenced: bool) -> (u32, u32) {
         let work = node.spawn(work(etcd.channel(), is_fenced));
         workers.push((node.id(), work));
     }
-    // The machine of one of them has something else to do for a while.
+    // Pause one worker's machine, at a random time, for longer than its lease.
     sleep(Duration::from_millis(
         madsim::rand::thread_rng().gen_range(100..3_000),
     ))
@@ -101,12 +104,12 @@ async fn count(client: &mut Client) -> Result<u32, Error> {
     Ok(value.unwrap_or(0))
 }
 
-/// Gives how many jobs it has finished and counted, as far as it knows.
+/// Runs one worker. Returns the number of jobs for which it saw the counter update succeed.
 async fn work(channel: AnyChannel, is_fenced: bool) -> u32 {
     let mut client = client(channel).await.expect("etcd serves");
     let mut finished = 0;
     while finished < JOBS_EACH {
-        // Whatever went wrong, the job is done again.
+        // Retry the job after any failure.
         finished += u32::from(job(&mut client, is_fenced).await.unwrap_or(false));
     }
     finished
@@ -123,7 +126,7 @@ async fn job(client: &mut Client, is_fenced: bool) -> Result<bool, Error> {
     let fence: Vec<Compare> = is_fenced.then_some(is_there).into_iter().collect();
     let transaction = Txn::new().when(fence).and_then([write]);
     let is_counted = client.txn(transaction).await?.succeeded();
-    // Otherwise it ends by itself.
+    // If the revoke fails, the lease expires on its own.
     let _ = client.lease_revoke(lease).await;
     Ok(is_counted)
 }

@@ -1,14 +1,14 @@
-//! What a cluster is to be, said before it starts.
+//! The configuration of a simulated cluster before it starts.
 
 use crate::settings::settings;
 use gatehouse::config::Config;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Most members: with more, etcd's documentation advises against it too.
+/// Maximum number of members. etcd's documentation also advises against more than 7.
 const MEMBERS_MAX: u8 = 7;
 
-/// Members that are to run.
+/// A builder for a simulated cluster.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub(crate) size: u8,
@@ -19,10 +19,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// One of `members` members, 1 to 7, without authentication.
+    /// Creates a configuration for a cluster of `members` members, with auth disabled.
     ///
     /// # Panics
-    /// If there are more, or none.
+    /// Panics unless `members` is from 1 to 7.
     pub fn new(members: u8) -> Cluster {
         assert!(
             (1..=MEMBERS_MAX).contains(&members),
@@ -37,25 +37,25 @@ impl Cluster {
         }
     }
 
-    /// Switches authentication on, with a user `root` that has this password. Other users are added by any client.
+    /// Enables auth and creates the user `root` with this password. Other users can be added through any etcd client.
     #[must_use]
     pub fn auth(mut self, password: impl Into<String>) -> Cluster {
         self.root = Some(password.into());
         self
     }
 
-    /// First three parts of the members' addresses, instead of `10.79.0`. The members have 1, 2, … as their last one, and 254 is taken,
-    /// too.
+    /// Sets the first three octets of the members' IP addresses. The default is `10.79.0`. The members use 1, 2, … as
+    /// the last octet, and 254 is reserved for the set-up.
     #[must_use]
     pub fn network(mut self, network: [u8; 3]) -> Cluster {
         self.network = network;
         self
     }
 
-    /// How often a leader is heard, and how long others wait for it before they want to lead: 100 ms and a second if not said.
+    /// Sets the heartbeat interval and the election timeout. The defaults are 100 ms and one second.
     ///
     /// # Panics
-    /// If an election is shorter than five heartbeats.
+    /// Panics if `heartbeat` is zero, or `election` is shorter than five heartbeats.
     #[must_use]
     pub fn pace(mut self, heartbeat: Duration, election: Duration) -> Cluster {
         assert!(

@@ -1,5 +1,5 @@
-//! An etcd for simulations under madsim: the complete Gatehouse server, with raft, users and passwords, on machines whose power, network,
-//! disks and clocks fail when a test wants them to.
+//! An etcd-compatible cluster for simulations under madsim. It runs the complete Gatehouse server, with raft, users and
+//! passwords, on simulated machines whose power, network, disks and clocks a test can make fail.
 //!
 //! ```no_run
 //! # async fn test() -> Result<(), tonic::Status> {
@@ -11,8 +11,8 @@
 //! # }
 //! ```
 //!
-//! [`Cluster`] says what there is to be, [`Members`] is what runs. The simulator of Gatehouse itself builds its members on
-//! [`Machine`].
+//! [`Cluster`] configures a cluster, and [`Members`] controls the running one. Gatehouse's own simulator builds its
+//! members on [`Machine`].
 
 extern crate simulated_tokio as tokio;
 
@@ -23,10 +23,10 @@ mod settings;
 pub mod syscall_shim;
 
 pub use cluster::Cluster;
-/// Clients of etcd's services, for whoever has no others.
+/// Generated gRPC clients and messages of etcd's services, for tests that have no etcd client library.
 pub use gatehouse::pb;
 pub use gatehouse::platform::Channel;
-/// What a disk refuses to do ([`SimDisk::set_failing`](gatehouse::platform::SimDisk::set_failing)).
+/// A disk operation that can be made to fail with [`SimDisk::set_failing`](gatehouse::platform::SimDisk::set_failing).
 pub use gatehouse::platform::DiskOperation;
 pub use machine::{Condition, Machine};
 pub use members::{AnyChannel, Members};

@@ -1,4 +1,4 @@
-//! One member's machine: it can lose its power, be frozen, and start again from what its disk has kept.
+//! The simulated machine of one member. It can lose power, be paused, and restart from the data on its disk.
 
 use gatehouse::platform::{SimClock, SimDisk};
 use madsim::runtime::Handle;
@@ -6,14 +6,14 @@ use madsim::task::NodeId;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// How a machine is.
+/// The run state of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It runs.
+    /// The machine is running.
     Up,
-    /// It is frozen: its time goes on without it.
+    /// The machine is paused. Its clock keeps running.
     Paused,
-    /// It has no power.
+    /// The machine is powered off.
     Down,
 }
 
@@ -21,7 +21,7 @@ impl Condition {
     const ALL: [Condition; 3] = [Condition::Up, Condition::Paused, Condition::Down];
 }
 
-/// A machine with a disk and a clock that outlive its reboots.
+/// A simulated machine whose disk and clock persist across restarts.
 pub struct Machine {
     handle: Handle,
     node: NodeId,
@@ -31,7 +31,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Switches one on. At this boot and every later one it does what `run` gives, which is to use this disk and this clock.
+    /// Creates and starts a machine. On this and every later boot, the machine runs the future that `run` returns,
+    /// which should use the given disk and clock.
     pub fn boot<F: Future + 'static>(
         handle: &Handle,
         (name, address): (String, IpAddr),
@@ -48,22 +49,22 @@ impl Machine {
         }
     }
 
-    /// Its place in the simulated network.
+    /// Returns the machine's node ID in the simulated network.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// Its disk.
+    /// Returns the machine's disk.
     pub fn disk(&self) -> &SimDisk {
         &self.disk
     }
 
-    /// Its clock.
+    /// Returns the machine's clock.
     pub fn clock(&self) -> &SimClock {
         &self.clock
     }
 
-    /// How it is.
+    /// Returns whether the machine is up, paused or down.
     pub fn condition(&self) -> Condition {
         Condition::ALL[usize::from(self.condition.load(Ordering::Relaxed))]
     }
@@ -72,28 +73,28 @@ impl Machine {
         self.condition.store(condition as u8, Ordering::Relaxed);
     }
 
-    /// Cuts its power: what the disk had not made durable is lost or torn.
+    /// Cuts the machine's power. Data that was not synced is lost or torn.
     pub fn cut_power(&self) {
-        // First the disk's, so that nothing which is dropped with the machine can still write.
+        // Cut the disk's power first, so that destructors that run when the node is killed cannot write.
         self.disk.cut_power();
         self.handle.kill(self.node);
         self.disk.crash();
         self.set(Condition::Down);
     }
 
-    /// Switches off one that has never done anything.
+    /// Powers off a machine that has not run yet, without crashing its disk.
     pub fn leave_off(&self) {
         self.handle.kill(self.node);
         self.set(Condition::Down);
     }
 
-    /// Boots it from what its disk holds. Its power must have been cut.
+    /// Boots the machine from the data on its disk. The machine must be powered off.
     pub fn start(&self) {
         self.handle.restart(self.node);
         self.set(Condition::Up);
     }
 
-    /// Freezes it if it is up; gives whether it was.
+    /// Pauses the machine if it is up. Returns whether it was up.
     pub fn pause(&self) -> bool {
         let is_up = self.condition() == Condition::Up;
         if is_up {
@@ -103,7 +104,7 @@ impl Machine {
         is_up
     }
 
-    /// Lets it go on if it is frozen; gives whether it was.
+    /// Resumes the machine if it is paused. Returns whether it was paused.
     pub fn resume(&self) -> bool {
         let is_paused = self.condition() == Condition::Paused;
         if is_paused {

@@ -1,4 +1,4 @@
-//! What simulated members are told unless somebody wants it otherwise, and how clients reach them.
+//! The default configuration of simulated members, and client connections to them.
 
 use gatehouse::config::{
     COMPARISONS, Config, Member, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS, TOKEN_TTL,
@@ -8,20 +8,20 @@ use gatehouse::platform::{Channel, ChannelOptions, ClientTls, Keepalive};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Where members listen for clients.
+/// Port on which members listen for clients.
 pub const CLIENT_PORT: u16 = 2379;
 
-/// Where members listen for each other.
+/// Port on which members listen for peers.
 pub const PEER_PORT: u16 = 2380;
 
-/// Pings of a client's connection: one after so much silence, with as long again for the answer. So a partition costs a
-/// client at most two of these, and the server's side of the connection is cleaned up too.
+/// Keepalive interval and keepalive timeout of client connections. A client therefore detects a partition within twice
+/// this time, and the server's side of the connection is cleaned up too.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// bcrypt's lowest cost: races have their width from the virtual time that a comparison takes, not from the processor's.
+/// bcrypt's lowest cost. Races depend on the virtual time that a password comparison takes, not on its real CPU time.
 const BCRYPT_COST: u32 = 4;
 
-/// Passwords compared at the same time on one member, as on a machine with two free cores.
+/// Number of concurrent password comparisons on one member, as on a machine with two free cores.
 const PASSWORD_WORKERS: usize = 2;
 
 /// etcd's default for `--max-txn-ops`.
@@ -30,8 +30,9 @@ const TXN_OPS_MAX: usize = 128;
 /// etcd's default for `--max-request-bytes`.
 const REQUEST_BYTES_MAX: usize = 1_572_864;
 
-/// How a member, by its number and its address, runs in a cluster that is created with numbers 1, 2, … at the addresses `created`; with
-/// another number it joins that cluster. Numbers serve as ids, so that logs and reports need no table.
+/// Returns the configuration of the member with the given number and address. `created` lists the addresses of the
+/// initial members, which are numbered from 1. A member with any other number joins the existing cluster. Member
+/// numbers serve as member IDs, so that logs and reports need no mapping between the two.
 pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config {
     let created = (1..).zip(created.iter().copied());
     let joins = created.clone().all(|(id, _)| id != member);
@@ -45,7 +46,7 @@ pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config 
         joins,
         cluster_id: if joins { 0 } else { 1 },
         name: format!("n{member}"),
-        // Nobody asks for them, and so members need not say them when they start.
+        // No simulated client uses the client URLs, so members need not publish them at start-up.
         advertise_client: Vec::new(),
         member_id: if joins { 0 } else { member },
         members: members.collect(),
@@ -68,10 +69,10 @@ pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config 
     }
 }
 
-/// A client's connection to whichever of these members answers first.
+/// Returns a client channel that connects to the first of `addresses` to respond.
 ///
 /// # Panics
-/// If there is no address.
+/// Panics if `addresses` is empty.
 pub fn connect(addresses: &[IpAddr], tls: Option<ClientTls>) -> Channel {
     let keepalive = Keepalive {
         interval: KEEPALIVE,

@@ -1,8 +1,10 @@
-//! Catches the one way to the operating system's randomness that the simulated runtime does not: some crates (getrandom
-//! 0.2, through which raft draws its election timeouts) make the system call themselves, by libc's `syscall`. This
-//! definition stands before libc's and hands such a call to `getrandom`, which the simulated runtime does replace; any
-//! other call goes on to libc. Tested on x86-64 Linux: it relies on a variadic function being callable with integers in
-//! fixed places, which that platform's calling convention grants.
+//! Intercepts the one source of operating system randomness that madsim misses. Some crates make the `getrandom` system
+//! call directly through libc's `syscall`. One is getrandom 0.2, which raft uses for its election timeouts. This module
+//! overrides `syscall` and forwards that call to the `getrandom` function, which madsim does replace. All other calls
+//! go to libc.
+//!
+//! Tested on x86-64 Linux. The override relies on that platform's calling convention, under which a variadic function
+//! receives integer arguments in the same places as a function with fixed parameters.
 
 #![expect(
     unsafe_code,
@@ -19,13 +21,13 @@ unsafe extern "C" {
 type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
-/// libc's own `syscall`, once looked up.
+/// Cached address of libc's own `syscall`. Null until first use.
 static REAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
 
-/// Stands before libc's `syscall`.
+/// Overrides libc's `syscall`.
 ///
 /// # Safety
-/// As for libc's: the arguments must be what the system call `number` expects.
+/// As with libc's function, the arguments must be valid for the system call `number`.
 #[unsafe(no_mangle)]
 #[inline(never)]
 unsafe extern "C" fn syscall(
@@ -41,29 +43,29 @@ unsafe extern "C" fn syscall(
         let (Ok(length), Ok(flags)) = (usize::try_from(b), u32::try_from(c)) else {
             return fail(libc::EINVAL);
         };
-        // SAFETY: the caller gives a buffer of `length` bytes, as the system call demands.
+        // SAFETY: the caller provides a buffer of `length` bytes, as the system call requires.
         return unsafe { getrandom(a as *mut c_void, length, flags) } as c_long;
     }
     let mut real = REAL.load(Ordering::Relaxed);
     if real.is_null() {
-        // SAFETY: the name is a terminated string; the next definition after this one is libc's.
+        // SAFETY: the name is a NUL-terminated string, and the next definition after this one is libc's.
         real = unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) };
         if real.is_null() {
             return fail(libc::ENOSYS);
         }
         REAL.store(real, Ordering::Relaxed);
     }
-    // SAFETY: `real` is libc's `syscall`, which takes its arguments in these places (see the module's header).
+    // SAFETY: `real` is libc's `syscall`, which takes its arguments in the same places (see the module's header).
     unsafe { std::mem::transmute::<*mut c_void, Syscall>(real)(number, a, b, c, d, e, f) }
 }
 
 fn fail(error: c_int) -> c_long {
-    // SAFETY: the location of `errno` is valid for the thread that asks.
+    // SAFETY: the `errno` location is valid for the calling thread.
     unsafe { *libc::__errno_location() = error };
     -1
 }
 
-/// Makes sure that the definition above is part of the program. Call it before the first simulation.
+/// Ensures that the `syscall` override is linked into the program. Call this before the first simulation.
 pub fn install() {
     std::hint::black_box(syscall as *const ());
 }
@@ -80,7 +82,7 @@ mod tests {
                     madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
                 runtime.block_on(async {
                     let mut bytes = [0_u8; 8];
-                    // SAFETY: the buffer is as long as said.
+                    // SAFETY: the length passed is the buffer's length.
                     let got = unsafe {
                         libc::syscall(
                             libc::SYS_getrandom,

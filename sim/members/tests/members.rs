@@ -1,4 +1,4 @@
-//! Simulated members as somebody else's test uses them.
+//! Tests the simulated cluster through its public API, as another project would use it.
 
 extern crate simulated_tokio as tokio;
 
@@ -13,7 +13,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Status};
 
-/// Runs a test on a few seeds, each on a thread of its own, and on a node with an address, which clients need.
+/// Runs `test` with a few seeds, each on its own thread. The test runs on a node with an IP address, which clients
+/// need.
 fn on_seeds<F: Future<Output = ()> + 'static>(test: fn(Handle) -> F) {
     for seed in 1..=3 {
         let run = move || {
@@ -82,7 +83,7 @@ async fn read(way: AnyChannel, token: &str) -> Result<String, Status> {
     Ok(String::from_utf8_lossy(&pair.value).into_owned())
 }
 
-/// A call again and again, until it is done.
+/// Retries `call` until it succeeds.
 async fn sure<T, F: Future<Output = Result<T, Status>>>(call: impl Fn() -> F) -> T {
     loop {
         match call().await {

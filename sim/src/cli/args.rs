@@ -1,4 +1,4 @@
-//! The command line as it is typed. What the program needs of it stands in [`crate::cli::checked_args`].
+//! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{Compared, Jobs, Kept, Options, Output, Server};
 use clap::{Parser, Subcommand};
@@ -9,17 +9,17 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Exit codes, for the help text.
+/// Summary of the exit codes, shown at the end of the help text.
 const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 safety violation (with --bug: bug not found); \
                           2 wrong usage, bad input or failed output; 3 no progress; 4 nondeterminism; 5 undecided";
 
-/// Runs the complete Gatehouse server in a deterministic simulation and judges every auth decision.
+/// Runs the complete Gatehouse server in a deterministic simulation and checks every auth decision.
 ///
 /// Without a command it runs every scenario on its pinned seeds.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-sim", version, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
-    /// For a run without a command.
+    /// Options that apply when no command is given.
     #[command(flatten)]
     options: Options,
     #[command(subcommand)]
@@ -28,9 +28,9 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Runs scenarios on their pinned or the given seeds
+    /// Runs scenarios on their pinned seeds, or on the given seeds
     Run {
-        /// Scenarios, by file or by name; none means all of them
+        /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
@@ -40,7 +40,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         options: Options,
     },
-    /// Searches for failures with plans drawn from seeds; Ctrl-C stops it and keeps the results
+    /// Searches for failures with plans generated from seeds; Ctrl-C stops it and keeps the results
     Fuzz(Session),
     /// Repeats a run; --verbose adds the log
     Replay {
@@ -56,11 +56,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Reduces a failing plan to the steps it needs, in scenarios/found (with --bug: in the report directory)
+    /// Minimises a failing plan and saves it in scenarios/found (with --bug: in the report directory)
     Shrink {
         #[command(flatten)]
         what: Selection,
-        /// Time limit for shrinking [default: 1]
+        /// Time limit for shrinking, in minutes [default: 1]
         #[arg(long, value_name = "M", value_parser = minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
@@ -72,9 +72,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Checks determinism: runs every seed in two processes and compares the hashes
+    /// Checks determinism: runs every seed in two processes and compares the trace hashes
     Twice {
-        /// Scenarios, by file or by name; none means all of them
+        /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
@@ -88,27 +88,28 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Looks for every planted bug and says which property found it, and how fast
+    /// Searches for each planted bug and reports which property detected it, and how quickly
     #[command(after_help = known_bugs())]
     Bugs(Hunt),
-    /// Makes a page from a stored history, or sums up the results of `run` or `fuzz` in a directory
+    /// Writes an HTML report of a stored history, or summarises a directory of `run` or `fuzz` results
     Report {
-        /// The history, or the directory
+        /// History file, or directory of results
         run: PathBuf,
         #[command(flatten)]
         output: Output,
     },
     /// Lists the scenarios
     Scenarios {
-        /// Writes them into this directory instead, a file each; `run` finds them in a directory called scenarios
+        /// Writes each scenario to a file in this directory instead; `run` looks for them in a directory named
+        /// scenarios
         #[arg(long, value_name = "DIR")]
         export: Option<PathBuf>,
         #[command(flatten)]
         output: Output,
     },
-    /// Checks stored histories, of this simulator or recorded by Jepsen
+    /// Checks stored histories, recorded by this simulator or by Jepsen
     Check {
-        /// The files, and folders of them
+        /// History files, or directories that contain them
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
         #[arg(long, value_name = "M", help = model_help(), value_parser = model)]
@@ -118,44 +119,44 @@ pub(crate) enum Command {
     },
 }
 
-/// A session of fuzzing.
+/// Arguments of the `fuzz` command.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Session {
     #[command(flatten)]
     pub(crate) seeds: Seeds,
-    /// Stops after M minutes; without --seeds, it runs seeds from 1 on
+    /// Stops after M minutes; without --seeds, it starts at seed 1
     #[arg(long, value_name = "M", value_parser = minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Continues the session whose results are in the report directory
+    /// Resumes the fuzz session whose results are in the report directory
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Does not reduce failing plans. By default, the first of each kind are reduced and stored in
+    /// Does not minimise failing plans. By default, the first few for each property are minimised and saved in
     /// scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[arg(long, value_name = "P", help = profile_help("Kind of plans to draw"), value_parser = profile, default_value = "default")]
     pub(crate) profile: Profile,
-    /// Runs the I-th of N equal shares of the seeds
+    /// Splits the seeds into N equal shards and runs shard I
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub(crate) shard: Option<Shard>,
     #[command(flatten)]
     options: Options,
 }
 
-/// How planted bugs are looked for.
+/// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Hunt {
-    /// Planted bugs, by slug; none means all of them
+    /// Slugs of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
-    /// Looks for them with plans drawn from seeds instead of scenarios [default seeds: 1..10000]
+    /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
     pub(crate) random: bool,
     #[command(flatten)]
     pub(crate) seeds: Seeds,
-    /// Shrinks each failing plan and reports how many calls it needs
+    /// Minimises each failing plan and reports how many calls remain
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
-    /// Time limit for each bug, with --random
+    /// Time limit for each bug in minutes, with --random
     #[arg(long, value_name = "M", value_parser = minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
@@ -166,10 +167,10 @@ pub(crate) struct Hunt {
     output: Output,
 }
 
-/// A plan and its seed.
+/// Arguments that select one plan and its seed, for `replay` and `shrink`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Selection {
-    /// A plan file, a scenario's name, or the seed of a drawn plan (or, with --scenario, of that scenario)
+    /// A plan file, a scenario's name, or the seed of a generated plan (or, with --scenario, of that scenario)
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
     /// Scenario to run if the argument is a seed
@@ -177,14 +178,14 @@ pub(crate) struct Selection {
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Kind of plan to draw if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<Profile>,
-    /// The seed for a plan file [default: the plan's first]
+    /// Seed for a plan file [default: the plan's first pinned seed]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
 }
 
 impl Args {
-    /// What was typed of the options that several commands take. Those that a command does not have are as if nobody had
-    /// typed them.
+    /// Returns the options that are shared between commands. Options that the given command does not accept have their
+    /// default values.
     pub(crate) fn options(&self) -> Options {
         let (server, jobs, kept, output) = match &self.command {
             None => return self.options.clone(),
@@ -227,7 +228,7 @@ impl Args {
     }
 }
 
-/// `what`, and every profile there is.
+/// Returns the help text `what`, followed by the names of all profiles.
 fn profile_help(what: &str) -> String {
     format!("{what}: {}", profile_names())
 }
@@ -241,7 +242,7 @@ fn profile(name: &str) -> Result<Profile, String> {
     Profile::named(name).ok_or_else(|| format!("there is no such profile, only {names}"))
 }
 
-/// Every model of another system's objects.
+/// Returns the comma-separated names of the models for Jepsen histories.
 fn model_names() -> String {
     Object::ALL.map(Object::name).join(", ")
 }
@@ -258,25 +259,26 @@ fn model(name: &str) -> Result<Object, String> {
     named.ok_or_else(|| format!("there is no such model, only {}", model_names()))
 }
 
-/// A share of the seeds.
+/// One of several equal parts of a seed range, as given by `--shard I/N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shard {
-    /// From 1 to `of`.
+    /// Number of this shard, from 1 to `of`.
     number: u64,
     of: u64,
 }
 
-/// Seeds that are equally far from each other.
+/// Evenly spaced sequence of seeds: a whole range, or one shard of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Share {
     first: u64,
     step: u64,
-    /// How many there are.
+    /// Number of seeds in the sequence.
     pub(crate) count: usize,
 }
 
 impl Share {
-    /// All of `seeds`, or what belongs to `shard`: every n-th, so that shares take equally long.
+    /// Returns the seeds of `shard`, or all of `seeds` without one. A shard gets every n-th seed, so that all shards
+    /// take about equally long.
     pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> Share {
         let Shard { number, of } = shard.unwrap_or(Shard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);
@@ -288,7 +290,7 @@ impl Share {
         }
     }
 
-    /// The seed at this place, counted from 0.
+    /// Returns the seed at the zero-based position `place`.
     pub(crate) fn at(self, place: usize) -> u64 {
         self.first + self.step * place as u64
     }
@@ -310,12 +312,12 @@ fn shard(text: &str) -> Result<Shard, String> {
     }
 }
 
-/// What `bugs --help` ends with.
+/// Returns the list of planted bugs for the end of `bugs --help`.
 fn known_bugs() -> String {
     format!("Planted bugs:\n  {}", bug_names().join("\n  "))
 }
 
-/// Most minutes of one command: ten weeks.
+/// Maximum value of `--minutes`, about ten weeks.
 const MINUTES_MAX: f64 = 100_000.0;
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -326,19 +328,19 @@ fn minutes(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
 
-/// Which seeds.
+/// Arguments that select the seeds to run.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "seeds_given", multiple = true)]
 pub(crate) struct Seeds {
-    /// This seed alone
+    /// Runs only this seed
     #[arg(long, value_name = "N", conflicts_with = "seeds")]
     pub(crate) seed: Option<u64>,
-    /// These seeds, both ends included: 1..500 are 500 seeds
+    /// Runs this inclusive range of seeds: 1..500 is 500 seeds
     #[arg(long, value_name = "A..B", value_parser = seed_range)]
     pub(crate) seeds: Option<RangeInclusive<u64>>,
 }
 
-/// Most seeds of one command; a slip of the finger would otherwise run for years.
+/// Maximum number of seeds per command. Without a limit, a typo could start a run that takes years.
 pub(crate) const SEEDS_MAX: u64 = 10_000_000;
 
 fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
@@ -361,7 +363,7 @@ fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
 }
 
 impl Seeds {
-    /// The seeds that were asked for; none if it was left to the scenarios.
+    /// Returns the seeds given on the command line, or `None` if neither `--seed` nor `--seeds` was given.
     pub(crate) fn given(&self) -> Option<RangeInclusive<u64>> {
         self.seed
             .map(|seed| seed..=seed)

@@ -1,5 +1,5 @@
-//! What the program needs of its arguments and its environment, checked: no clap types, and the only place that reads an
-//! environment variable.
+//! Validated settings from the command line and the environment. They contain no clap types, and no other module of the
+//! CLI reads environment variables.
 
 use crate::cli::options::{Format, Options as Typed};
 use gatehouse::planted::Bug;
@@ -9,41 +9,41 @@ use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Where histories go unless something else was asked for.
+/// Default report directory, where histories are stored.
 const REPORT: &str = "reports/latest";
 
-/// What every command needs.
+/// Validated settings that all commands share.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedArgs {
-    /// The planted bugs that `--bug` selects; empty for none.
+    /// Planted bugs selected by `--bug`; empty without that flag.
     pub(crate) bugs: Vec<Bug>,
-    /// What was typed for it, to repeat a run.
+    /// Value of `--bug` as given, for passing on to child processes.
     pub(crate) bug_name: Option<String>,
-    /// Leaves the scenarios' own expectations out.
+    /// Whether to ignore the scenarios' own expectations and check only the general properties.
     pub(crate) general: bool,
-    /// Runs at the same time.
+    /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
-    /// Form of the results.
+    /// Output format of the results.
     pub(crate) format: Format,
     /// Directory for histories.
     pub(crate) report: PathBuf,
-    /// What to type to start this program again.
+    /// Command that starts this program, for use in printed replay instructions.
     pub(crate) program: String,
-    /// What the log shows, if there is one.
+    /// Log filter directives, or `None` if logging is off.
     pub(crate) log: Option<String>,
-    /// Writes the lines of the trace beside each history.
+    /// Whether to write each run's trace next to its history.
     pub(crate) keep_trace: bool,
-    /// Makes the runs from the last to the first.
+    /// Whether to execute the runs in reverse order.
     pub(crate) backwards: bool,
-    /// Describes every run, not only those that are not "ok".
+    /// Whether to describe every run, not only those whose verdict is not "ok".
     pub(crate) details: bool,
 }
 
 impl CheckedArgs {
-    /// Checks what several commands take.
+    /// Validates the shared options and fills in defaults from the environment.
     ///
     /// # Errors
-    /// What is wrong, for the user.
+    /// Returns a message for the user if the planted bug is unknown or the log level is invalid.
     pub(crate) fn new(typed: &Typed) -> Result<CheckedArgs, String> {
         let Typed {
             server,
@@ -78,7 +78,7 @@ impl CheckedArgs {
         })
     }
 
-    /// The bugs to run with: each that was asked for on its own, or none.
+    /// Returns the planted bug for each pass over the runs: one pass per selected bug, or a single pass with `None`.
     pub(crate) fn bug_runs(&self) -> Vec<Option<Bug>> {
         if self.bugs.is_empty() {
             vec![None]
@@ -87,7 +87,7 @@ impl CheckedArgs {
         }
     }
 
-    /// How a run with `bug` goes of which nobody reads the explanation.
+    /// Returns the options for a run with `bug` that uses the faster check and needs no detailed explanation.
     pub(crate) fn brief_options(&self, bug: Option<Bug>) -> Options {
         Options {
             brief: true,
@@ -95,7 +95,7 @@ impl CheckedArgs {
         }
     }
 
-    /// How a run with `bug` goes.
+    /// Returns the options for a run with the planted bug `bug`.
     pub(crate) fn options(&self, bug: Option<Bug>) -> Options {
         Options {
             bug,
@@ -107,7 +107,8 @@ impl CheckedArgs {
     }
 }
 
-/// `cargo run --` for what cargo has started, which says so in a variable; else what was typed.
+/// Returns the command that starts this program: `cargo run --` if cargo's environment variable is set, otherwise
+/// `argv[0]`.
 fn program(cargo: Option<OsString>, typed: Option<OsString>) -> String {
     match typed {
         Some(typed) if cargo.is_none() => typed.to_string_lossy().into_owned(),
@@ -115,7 +116,7 @@ fn program(cargo: Option<OsString>, typed: Option<OsString>) -> String {
     }
 }
 
-/// The planted bugs of this name.
+/// Returns the planted bugs that `slug` selects, or an error message if there are none.
 pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
     let bugs = Bug::named(slug);
     if bugs.is_empty() {
@@ -124,8 +125,8 @@ pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
     Ok(bugs)
 }
 
-/// What the log shows at a level. A bare level is for this project's own code: libraries are held to warnings, because
-/// some trace every byte that passes through them.
+/// Converts a log level to filter directives, or to `None` if logging is off. A bare level applies only to this
+/// project's crates. Dependencies are limited to warnings, because some of them trace every byte.
 fn directives(level: &str) -> Result<Option<String>, String> {
     let own = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
     let all = match level {

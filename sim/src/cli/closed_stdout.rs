@@ -1,6 +1,6 @@
-//! Whether this program was started with its stdout closed (`>&-`). Rust's runtime opens `/dev/null` in place of a standard
-//! stream that is closed, before `main`, so that afterwards every result can be "written". The only moment to look is
-//! before that: in what the loader runs first.
+//! Detects whether the program was started with stdout closed (`>&-`). Rust's runtime reopens a closed standard stream
+//! as `/dev/null` before `main`, after which every write appears to succeed. The check therefore runs even earlier,
+//! from `.init_array`.
 
 #![expect(
     unsafe_code,
@@ -11,18 +11,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 static WAS_CLOSED: AtomicBool = AtomicBool::new(false);
 
-// SAFETY: the loader calls what stands in this section as functions of this type, and ignores its arguments to them.
+// SAFETY: the loader calls each entry of this section as a function of this type. The arguments that it passes are
+// ignored.
 #[used]
 #[unsafe(link_section = ".init_array")]
 static LOOK: extern "C" fn() = look;
 
 extern "C" fn look() {
-    // SAFETY: this takes no pointer and changes nothing.
+    // SAFETY: `F_GETFD` takes no pointer and has no side effects.
     let flags = unsafe { libc::fcntl(libc::STDOUT_FILENO, libc::F_GETFD) };
     WAS_CLOSED.store(flags == -1, Ordering::Relaxed);
 }
 
-/// Whether it was.
+/// Whether stdout was closed when the program started.
 pub(crate) fn was_closed() -> bool {
     WAS_CLOSED.load(Ordering::Relaxed)
 }

@@ -1,9 +1,9 @@
-//! Errors of the file system that say which file: the system's own do not.
+//! Adds the file's path to I/O errors, which the operating system reports without it.
 
 use std::io;
 use std::path::Path;
 
-/// Puts the name of the file before what the system says of it.
+/// Returns a function for `map_err` that prefixes an I/O error's message with `path`.
 pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> io::Error + '_ {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

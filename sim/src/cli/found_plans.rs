@@ -1,4 +1,4 @@
-//! Keeps plans that were made smaller, each in a file of its own: no find is lost to a later one of the same name.
+//! Saves minimised plans, each in its own file. A plan never overwrites a different plan of the same name.
 
 use super::file_error::at;
 use gatehouse_sim::plan::{Plan, read, text};
@@ -8,22 +8,23 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Longest line of a comment, characters.
+/// Maximum length of a comment line in a saved plan, in characters.
 const COMMENT_WIDTH: usize = 118;
 
-/// Where a plan may go.
+/// Directory and name under which a plan can be saved.
 pub(crate) struct Place {
-    /// Made if only the last part of it is missing: without the rest there is no source tree.
+    /// Directory for the plan. It is created only if its parent exists, since a missing parent means that there is no
+    /// source tree.
     pub(crate) directory: PathBuf,
-    /// The plan's name there, unless another plan has it.
+    /// Preferred name of the plan. A number is appended if another plan already has this name.
     pub(crate) name: String,
 }
 
-/// Keeps `plan` in the first of these places that takes it, under the name of its file there; gives the file. `origin` says
-/// where it came from.
+/// Saves `plan` to the first of `places` that works, renames the plan to match its file, and returns the file's path.
+/// `origin` describes where the plan came from, for the header comment.
 ///
 /// # Errors
-/// What is wrong with each of the places.
+/// Returns an error that lists the failure of each destination if none of them works.
 pub(crate) fn keep(plan: &mut Plan, origin: &str, places: &[Place]) -> io::Result<PathBuf> {
     let mut problems = Vec::new();
     for place in places {
@@ -62,16 +63,16 @@ fn keep_in(plan: &mut Plan, origin: &str, place: &Place) -> io::Result<PathBuf> 
     }
 }
 
-/// Writes all of it or leaves no file: half a plan would be taken for a scenario.
+/// Writes `text` to the new file, and removes the file on failure. A truncated plan would be loaded as a scenario.
 fn write(mut new: File, file: &Path, text: &str) -> io::Result<()> {
     new.write_all(text.as_bytes()).map_err(|error| {
-        // What went wrong first is what matters.
+        // The write error is the one to report, so a failed removal is ignored.
         let _ = fs::remove_file(file);
         at(file)(error)
     })
 }
 
-/// The plan with what a reader must know first.
+/// Returns the plan as TOML, preceded by a comment with its origin and its failure.
 fn commented(plan: &Plan, origin: &str) -> String {
     let commit = COMMIT.map(|commit| format!(", commit {commit}"));
     let story = format!(

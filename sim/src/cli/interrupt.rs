@@ -1,4 +1,5 @@
-//! Ctrl-C, for commands that end with what they have. A second one ends the program at once.
+//! Ctrl-C handling for commands that can stop early and keep their results. A second Ctrl-C terminates the program at
+//! once.
 
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
@@ -6,24 +7,25 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether somebody wants the command to end.
+/// Flag that is set when the user presses Ctrl-C.
 #[derive(Clone)]
 pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// Takes Ctrl-C from now on.
+    /// Installs the SIGINT handlers and returns the flag that they set.
     ///
     /// # Errors
-    /// The system's.
+    /// Returns an error if a signal handler cannot be registered.
     pub(crate) fn watch() -> io::Result<Interrupt> {
         let asked = Arc::new(AtomicBool::new(false));
-        // The order matters: at the first signal the flag is not up yet when this looks at it.
+        // The order matters. This handler runs first, so on the first signal it sees the flag unset and does not
+        // terminate.
         flag::register_conditional_default(SIGINT, Arc::clone(&asked))?;
         flag::register(SIGINT, Arc::clone(&asked))?;
         Ok(Interrupt(asked))
     }
 
-    /// Whether it came.
+    /// Whether the user has pressed Ctrl-C.
     pub(crate) fn came(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

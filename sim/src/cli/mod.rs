@@ -1,4 +1,4 @@
-//! The command line: what was typed, what it asks for, and what is said of it.
+//! Command line of the simulator: parses the arguments, runs the command and returns its exit code.
 
 mod args;
 mod checked_args;
@@ -20,7 +20,7 @@ use commands::{Exit, Failure, bugs, check, fuzz, replay, report, run, scenarios,
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-/// Does what the command line asks for; gives the exit code.
+/// Runs the command given on the command line and returns the exit code.
 pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]
@@ -42,12 +42,12 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-/// Says why there is no result; gives the exit code.
+/// Prints `failure` to stderr and returns the exit code.
 fn complain(failure: &Failure) -> u8 {
-    // Whoever read the results has gone: nobody is to be told, but what was not said may have been a violation, so this
-    // is no success.
+    // A broken pipe means that the reader has exited, so no message is printed. The exit code is still non-zero,
+    // because the unread output may have contained a violation.
     if !matches!(failure, Failure::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
-        // Nothing can be done about a stderr that is gone.
+        // A failed write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "gatehouse-sim: {failure}");
     }
     Exit::Usage as u8
@@ -57,10 +57,10 @@ fn closed() -> Failure {
     Failure::Usage("stdout is closed, so that no result could be told".to_owned())
 }
 
-/// Prints what clap answers by itself: help and version to stdout, what it refuses to stderr; gives the exit code.
+/// Prints clap's own output (help and version to stdout, usage errors to stderr) and returns the exit code.
 fn tell(answer: &clap::Error) -> u8 {
     if answer.use_stderr() {
-        // As above.
+        // A failed write to stderr cannot be reported.
         let _ = answer.print();
         return Exit::Usage as u8;
     }

@@ -1,9 +1,9 @@
-//! Options that several commands take, in the parts in which commands have them.
+//! Options that are shared between commands, in groups that each command can include separately.
 
 use clap::ValueEnum;
 use std::path::PathBuf;
 
-/// What several commands take: each has those parts that mean something to it.
+/// All shared option groups. Some commands accept only a subset of them.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
@@ -18,62 +18,62 @@ pub(crate) struct Options {
     pub(crate) output: Output,
 }
 
-/// Which server runs, and what is expected of it.
+/// Options that select a planted bug and the checks to apply.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Server {
-    /// Switches a planted bug on: SLUG, or SLUG/x for one of its sub-switches
+    /// Enables a planted bug: SLUG for all of its variants, or SLUG/x for one of them
     #[arg(long, value_name = "SLUG[/x]")]
     pub(crate) bug: Option<String>,
-    /// Ignores the scenarios' own expectations; only the properties judge
+    /// Ignores the scenarios' own expectations and checks only the general properties
     #[arg(long)]
     pub(crate) general: bool,
 }
 
-/// How many runs are under way.
+/// Option for the number of parallel runs.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Jobs {
-    /// Runs at the same time [default: number of processors]
+    /// Number of runs to execute in parallel [default: number of processors]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) jobs: Option<u16>,
 }
 
-/// What is left of runs.
+/// Options for the report directory and the log.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Kept {
     /// Directory for the histories of failing runs, and of each scenario's first run [default: reports/latest]
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
-    /// Logs to stderr, on virtual time: off, error, warn, info, debug, trace, or directives such as gatehouse=debug
-    /// [default: RUST_LOG, else off]
+    /// Logs to stderr with virtual timestamps: off, error, warn, info, debug, trace, or directives such as
+    /// gatehouse=debug [default: RUST_LOG, else off]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
 }
 
-/// What `twice` tells the processes that it compares.
+/// Hidden options that `twice` passes to the two child processes whose runs it compares.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Compared {
-    /// Writes the lines of the trace beside each history
+    /// Writes each run's trace next to its history
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,
-    /// Makes the runs from the last to the first
+    /// Executes the runs in reverse order
     #[arg(long, hide = true)]
     pub(crate) backwards: bool,
 }
 
-/// How results are told.
+/// Option for the output format.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Output {
-    /// Form of the results on stdout: a table, or one JSON object a line
+    /// Format of the results on stdout: a table, or one JSON object per line
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: Format,
 }
 
-/// Form of the results.
+/// Format of the results on stdout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// For programs.
+    /// One JSON object per line.
     Json,
 }

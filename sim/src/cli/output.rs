@@ -1,5 +1,4 @@
-//! The forms in which results are printed: one JSON object a line, or a table. stdout is data; whatever is talk goes to
-//! stderr.
+//! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use gatehouse_judge::marks::Marks;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -10,7 +9,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-/// One run, as programs read it.
+/// JSON output line for one run.
 #[derive(Serialize)]
 struct RunLine<'r> {
     scenario: &'r str,
@@ -32,12 +31,12 @@ struct RunLine<'r> {
     commit: Option<&'static str>,
 }
 
-/// A hash as it is printed everywhere.
+/// Formats a trace hash as 16 hex digits.
 pub(crate) fn hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
 
-/// Prints one object as a line.
+/// Prints `object` as one line of JSON.
 pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
     serde_json::to_writer(&mut *out, object)?;
     out.write_all(b"\n")
@@ -69,7 +68,7 @@ pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) 
     )
 }
 
-/// Prints what explains a verdict, under its line.
+/// Prints the explanation of a verdict as indented lines.
 pub(crate) fn explain(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
     for line in &verdict.explanation {
         writeln!(out, "    {line}")?;
@@ -77,7 +76,7 @@ pub(crate) fn explain(out: &mut impl Write, verdict: &Verdict) -> io::Result<()>
     Ok(())
 }
 
-/// What a table shows of a run.
+/// Summary of one run, with the fields that the results table needs.
 pub(crate) struct Outline<'r> {
     pub(crate) scenario: &'r str,
     pub(crate) bug: Option<&'r str>,
@@ -89,7 +88,7 @@ pub(crate) struct Outline<'r> {
 }
 
 impl<'r> Outline<'r> {
-    /// Of this run.
+    /// Returns the summary of `run`.
     pub(crate) fn of(run: &'r Run) -> Outline<'r> {
         Outline {
             scenario: &run.scenario,
@@ -103,7 +102,7 @@ impl<'r> Outline<'r> {
     }
 }
 
-/// What one row of the table sums up.
+/// Totals over the runs of one scenario and planted bug.
 #[derive(Default)]
 struct Row {
     name: String,
@@ -114,19 +113,19 @@ struct Row {
     wall: Duration,
 }
 
-/// The table of a batch, a row for each scenario (and planted bug).
+/// Results table of a batch of runs, with one row per scenario and planted bug.
 #[derive(Default)]
 pub(crate) struct Table {
-    /// Real time is that of each run, whatever ran beside it.
+    /// Whether the time columns show the sum of the runs' own durations (CPU time) instead of elapsed time.
     adds_up: bool,
     rows: Vec<Row>,
     marks: Marks,
-    /// Runs that were not "ok".
+    /// Number of runs whose verdict was not "ok".
     failed: u64,
 }
 
 impl Table {
-    /// For runs of any number of sessions and machines: how long all of them took, one after the other.
+    /// Creates a table that sums the runs' own durations, for results from several sessions or machines.
     pub(crate) fn of_many() -> Table {
         Table {
             adds_up: true,
@@ -134,7 +133,7 @@ impl Table {
         }
     }
 
-    /// Adds a run, one of `jobs` at the same time: so its share of the real time is its own by their number.
+    /// Adds a run to the table. `jobs` is the number of parallel runs, by which the run's wall time is divided.
     pub(crate) fn add(&mut self, run: &Outline<'_>, jobs: u32) {
         let bug = run.bug.map(|bug| format!(" +{bug}")).unwrap_or_default();
         let name = format!("{}{bug}", run.scenario);
@@ -159,7 +158,7 @@ impl Table {
         }
     }
 
-    /// How it stands, in half a line: how fast runs are made, how much they have seen, and what was found.
+    /// Returns a suffix for the progress line with the run rate, the coverage and the number of failures.
     pub(crate) fn summary(&self) -> String {
         let seeds = self.rows.iter().map(|row| row.seeds).sum();
         let wall = self.rows.iter().map(|row| row.wall).sum();
@@ -172,13 +171,13 @@ impl Table {
         )
     }
 
-    /// Windows and marks that no run hit.
+    /// Returns the delay windows and coverage points that no run reached.
     pub(crate) fn missed(&self) -> Vec<&str> {
         let missed = self.marks.iter().filter(|(_, count)| **count == 0);
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Prints the table and, of runs that should have seen everything, the windows and marks that none hit.
+    /// Prints the table. If `whole` is set, also lists the delay windows and coverage points that no run reached.
     pub(crate) fn print(&self, out: &mut impl Write, whole: bool) -> io::Result<()> {
         let width = self
             .rows

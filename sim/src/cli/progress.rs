@@ -1,28 +1,29 @@
-//! How far many runs have come, on stderr: a bar on a terminal, a plain line now and then elsewhere.
+//! Progress display on stderr: a bar on a terminal, and periodic plain lines otherwise.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
-/// How often a line is printed: often enough to see that something happens, too seldom to fill a file.
+/// Interval between progress lines when stderr is not a terminal. It shows activity without filling a log file.
 const LINE: Duration = Duration::from_secs(10);
 
-/// Shows how many of the runs are done.
+/// Progress display for a batch of runs.
 pub(crate) struct Progress {
     bar: ProgressBar,
     start: Instant,
-    /// Runs to be made, at most.
+    /// Maximum number of runs in the batch.
     runs: usize,
     done: usize,
-    /// Time after which no more are begun.
+    /// Time limit after which no new run starts.
     longest: Option<Duration>,
-    /// When the last line was printed; `None` where none are.
+    /// Time of the last progress line, or `None` if no lines are printed.
     line: Option<Instant>,
 }
 
 impl Progress {
-    /// Says at once what is coming: so many runs, `jobs` of them at a time, or as many as `longest` lets through. Beside a log
-    /// it says nothing, because each would tear the other; nor about a single run, which is over before anybody asks.
+    /// Starts the display for `runs` runs, `jobs` at a time, with the optional time limit `longest`. It stays silent if
+    /// logging is on, because the two outputs would garble each other, and for a single run, which is too short to need
+    /// it.
     pub(crate) fn new(
         runs: usize,
         longest: Option<Duration>,
@@ -63,7 +64,7 @@ impl Progress {
         }
     }
 
-    /// One more is done; `note` says what else there is to say, if anybody looks.
+    /// Counts one finished run. `note` supplies extra text and is called only if the display is updated.
     pub(crate) fn advance(&mut self, note: impl FnOnce() -> String) {
         self.done += 1;
         let is_due = self.line.is_some_and(|last| last.elapsed() >= LINE);
@@ -100,18 +101,18 @@ impl Progress {
         }
     }
 
-    /// Makes room for what `print` writes to the same terminal.
+    /// Hides the bar while `print` writes to the same terminal.
     pub(crate) fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
-    /// Takes the bar away.
+    /// Removes the bar from the terminal.
     pub(crate) fn clear(&self) {
         self.bar.finish_and_clear();
     }
 }
 
-/// What cannot be written is left out: nothing depends on it.
+/// Prints a line to stderr. Write errors are ignored, because nothing depends on this output.
 pub(crate) fn say(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }

@@ -1,4 +1,4 @@
-//! Keeps histories in the report directory: of every failing run, and of the first run of each scenario.
+//! Stores histories in the report directory, for every failing run and for the first run of each scenario.
 
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::record::{History, What};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// The directory, and what it already holds of this batch.
+/// The report directory, with a record of what the current batch has stored in it.
 pub(crate) struct ReportDirectory {
     directory: PathBuf,
     seen: BTreeSet<(String, Option<&'static str>)>,
@@ -17,11 +17,11 @@ pub(crate) struct ReportDirectory {
 }
 
 impl ReportDirectory {
-    /// The one at `directory`, which is made if it is not there. It is tried out at once: runs whose histories could not
-    /// be kept would be made in vain.
+    /// Opens `directory`, creating it if necessary. It tests write access at once, so that no runs are wasted on
+    /// histories that cannot be stored.
     ///
     /// # Errors
-    /// The file system's.
+    /// Returns an error if the directory cannot be created or written to.
     pub(crate) fn new(directory: PathBuf) -> Result<ReportDirectory, HistoryError> {
         let trial = directory.join(format!(".trial-{}", std::process::id()));
         std::fs::create_dir_all(&directory)
@@ -38,10 +38,10 @@ impl ReportDirectory {
         })
     }
 
-    /// Keeps the run's history if it is one to keep; gives the file.
+    /// Stores the run's history if the run failed or is the first of its scenario. Returns the path if it was stored.
     ///
     /// # Errors
-    /// The file system's.
+    /// Returns an error if a file cannot be written.
     pub(crate) fn offer(&mut self, run: &Run) -> Result<Option<PathBuf>, HistoryError> {
         let first = self.seen.insert((run.scenario.clone(), run.bug));
         if !first && run.verdict.kind == VerdictKind::Ok {
@@ -65,7 +65,7 @@ impl ReportDirectory {
         Ok(Some(path))
     }
 
-    /// Gives the history that an earlier command stored at `path`, and its plan, the next free number.
+    /// Copies the history that an earlier command stored at `path`, and its plan, to the next free numbered name.
     fn set_aside(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let aside = paths
@@ -73,7 +73,7 @@ impl ReportDirectory {
             .expect("there is always another number");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
-            // A plan stays as well: it may be the very one that somebody has changed and runs.
+            // The plan is copied, not moved, because the user may have edited this very file and be running it.
             if file.exists() {
                 std::fs::copy(&file, aside.with_extension(extension))
                     .map_err(|cause| HistoryError::Io { file, cause })?;
@@ -82,7 +82,8 @@ impl ReportDirectory {
         Ok(())
     }
 
-    /// Where the next history of this name goes. Two plans may have one name, and each keeps its own.
+    /// Reserves the path for the next history called `name`. A number is added if this batch has used the name, so that
+    /// two plans of the same name get separate files.
     fn free(&mut self, name: &str) -> PathBuf {
         let names = (2..).map(|number| format!("{name}.{number}"));
         let names = std::iter::once(name.to_owned()).chain(names);
@@ -93,10 +94,10 @@ impl ReportDirectory {
         path
     }
 
-    /// Keeps the history of a failing run, and its plan beside it; gives the plan's file.
+    /// Stores the history of a failing run with its plan next to it, and returns the path of the plan.
     ///
     /// # Errors
-    /// The file system's.
+    /// Returns an error if a file cannot be written.
     pub(crate) fn offer_with_plan(
         &mut self,
         run: &Run,
@@ -108,7 +109,9 @@ impl ReportDirectory {
     }
 }
 
-/// One build, plan and seed are one run: so if other things happened, the plan was another. Not every command keeps messages.
+/// Whether two histories of the same name and seed come from different plans. Build, plan and seed determine a run, so
+/// different events at the same commit imply a different plan. Raft messages are ignored, because not every command
+/// records them.
 fn is_of_another_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history
@@ -119,10 +122,11 @@ fn is_of_another_plan(stored: &History, new: &History) -> bool {
     stored.header.commit == new.header.commit && !a.eq(b)
 }
 
-/// Writes a plan beside the history of a run of it: whoever wants to cut it down needs no seed for it. Gives its file.
+/// Writes `plan` next to the history file `history`, so that it can be minimised without regenerating it from a seed.
+/// Returns the path of the plan.
 ///
 /// # Errors
-/// The file system's.
+/// Returns an error if the file cannot be written.
 pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, HistoryError> {
     let file = history.with_extension("toml");
     match std::fs::write(&file, text(plan)) {

@@ -1,5 +1,5 @@
-//! What a fuzzing session has done so far, in the report directory: a JSON line for each run, in the order of the seeds, so
-//! that a session that was broken off can go on.
+//! The results file of a fuzz session, in the report directory. It has one JSON line per run, in seed order, so that an
+//! interrupted session can be resumed.
 
 use super::file_error::at;
 use super::output::{Outline, json_run};
@@ -13,10 +13,11 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The file, locked for as long as its session lasts: the lines of two would run into each other.
+/// Open results file of a fuzz session. It is locked for the whole session, so that two sessions cannot interleave
+/// their lines.
 pub(crate) struct ResultsFile(File);
 
-/// A run of before, as far as it matters to those that follow.
+/// Result of an earlier run, as read from a results file or rebuilt from its history.
 #[derive(Debug, Deserialize)]
 pub(crate) struct PastRun {
     pub(crate) scenario: String,
@@ -28,19 +29,19 @@ pub(crate) struct PastRun {
     sentence: String,
     calls: Vec<u64>,
     explanation: Vec<String>,
-    /// Its history, where it was kept.
+    /// Path of the run's history, if it was stored.
     pub(crate) history: Option<PathBuf>,
     ops: u64,
     virtual_ms: u64,
     wall_ms: u64,
     marks: Marks,
-    /// What it was a run of.
+    /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
 }
 
 impl PastRun {
-    /// The run of a history that was kept in `file`, judged again.
+    /// Builds the result from the history stored in `file` and its recomputed verdict `judged`.
     pub(crate) fn count(history: &History, judged: Verdict, file: PathBuf) -> PastRun {
         let header = &history.header;
         let is_call = |event: &&Event| matches!(event.what, What::Invoke { .. });
@@ -62,7 +63,7 @@ impl PastRun {
         }
     }
 
-    /// What was said of it.
+    /// Returns the run's full verdict.
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict {
             kind: self.verdict,
@@ -73,12 +74,12 @@ impl PastRun {
         }
     }
 
-    /// What the program was built from that made it.
+    /// Returns the commit of the build that executed the run.
     pub(crate) fn commit(&self) -> Option<&str> {
         self.commit.as_deref()
     }
 
-    /// What a table shows of it.
+    /// Returns the run's summary for the results table.
     pub(crate) fn outline(&self) -> Outline<'_> {
         Outline {
             scenario: &self.scenario,
@@ -93,11 +94,11 @@ impl PastRun {
 }
 
 impl ResultsFile {
-    /// An empty file. If there was one with results, they are kept under the name that comes second: they may have taken
-    /// a night.
+    /// Starts an empty results file. Existing results may have taken all night, so they are first copied to a backup,
+    /// whose path is returned too.
     ///
     /// # Errors
-    /// The file system's, or another session that writes there.
+    /// Returns an error on an I/O failure, or if another session has locked the file.
     pub(crate) fn begin(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
         let mut file = locked(path)?;
         let older = set_aside(path, &mut file)?;
@@ -106,11 +107,11 @@ impl ResultsFile {
         Ok((ResultsFile(file), older))
     }
 
-    /// The file that is there, to go on with, and the runs in it; a new one if there is none. A last line that was not
-    /// written to its end is cut off.
+    /// Opens the results file for appending, creating it if necessary, and returns the runs in it. An incomplete last
+    /// line is truncated.
     ///
     /// # Errors
-    /// The file system's, another session that writes there, or a line that is no run.
+    /// Returns an error on an I/O failure, if another session has locked the file, or if a line is not a valid run.
     pub(crate) fn go_on(path: &Path) -> io::Result<(ResultsFile, Vec<PastRun>)> {
         let mut file = locked(path)?;
         let (runs, whole) = read(path, &file)?;
@@ -119,18 +120,18 @@ impl ResultsFile {
         Ok((ResultsFile(file), runs))
     }
 
-    /// The runs in a file, which stays as it is.
+    /// Reads the runs in a results file without modifying it.
     ///
     /// # Errors
-    /// The file system's, or a line that is no run.
+    /// Returns an error on an I/O failure, or if a line is not a valid run.
     pub(crate) fn read(path: &Path) -> io::Result<Vec<PastRun>> {
         Ok(read(path, &File::open(path)?)?.0)
     }
 
-    /// Adds a run, whole or not at all as far as one write can do that.
+    /// Appends a run. The line is written in a single call, to make a partial line unlikely.
     ///
     /// # Errors
-    /// The file system's.
+    /// Returns an error if the write fails.
     pub(crate) fn add(&mut self, run: &Run, history: Option<&Path>) -> io::Result<()> {
         let mut line = Vec::new();
         json_run(&mut line, run, history)?;
@@ -138,8 +139,8 @@ impl ResultsFile {
     }
 }
 
-/// Leaves each run in once, whichever sessions made it: runs of one scenario, seed and commit are the same run. If they
-/// are not, one that failed stays.
+/// Sorts `runs` and removes duplicates, which have the same scenario, seed and commit. If the duplicates disagree, a
+/// failing one is kept.
 pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
     let is_ok = |run: &PastRun| run.verdict == VerdictKind::Ok;
     runs.sort_by(|one, other| {
@@ -151,7 +152,7 @@ pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
     });
 }
 
-/// Opens or makes the file for this session alone.
+/// Opens or creates the file and takes an exclusive lock on it.
 fn locked(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let options = options.read(true).write(true).create(true).truncate(false);
@@ -166,8 +167,8 @@ fn locked(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Copies what is in the file to the next free name, if there is anything. The file itself must stay where it is, because
-/// the lock is on it.
+/// Copies the file's contents, if any, to the next free numbered name and returns that path. The file cannot be renamed
+/// instead, because it holds the lock.
 fn set_aside(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     if file.metadata().map_err(at(path))?.len() == 0 {
         return Ok(None);
@@ -186,14 +187,14 @@ fn set_aside(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// The runs in a file, and how many bytes their lines take.
+/// Returns the runs in a results file, and the length in bytes of its complete lines.
 fn read(path: &Path, file: &File) -> io::Result<(Vec<PastRun>, u64)> {
     let (mut runs, mut whole, mut number) = (Vec::new(), 0, 0);
     let mut lines = BufReader::new(file);
     let mut line = Vec::new();
     while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
         number += 1;
-        // Editors and people leave empty lines.
+        // Skip empty lines, which editing by hand can leave behind.
         if !line.trim_ascii().is_empty() {
             let run = serde_json::from_slice(&line).map_err(|error| {
                 let place = format!("{}:{number}: {error}", path.display());

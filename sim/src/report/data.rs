@@ -1,4 +1,4 @@
-//! What the page shows, taken from the events of a run.
+//! Extracts the data for the HTML report from the events of a run.
 
 use gatehouse_judge::marks::{self, Marks};
 use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
@@ -7,7 +7,7 @@ use gatehouse_judge::words;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Everything. Times are microseconds since the start of the run.
+/// Data of one run for the HTML report. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
 pub(super) struct Data {
     scenario: String,
@@ -18,7 +18,7 @@ pub(super) struct Data {
     property: Option<String>,
     pub(super) sentence: String,
     explanation: Vec<String>,
-    /// Calls that the sentence names.
+    /// Numbers of the calls that the verdict refers to.
     named: Vec<u64>,
     again: Vec<String>,
     pub(super) calls: Vec<Call>,
@@ -26,40 +26,40 @@ pub(super) struct Data {
     entries: Vec<Entry>,
     pub(super) faults: Vec<(u64, String)>,
     marks: Marks,
-    /// None if the history does not tell of any.
+    /// Raft messages between members, or `None` if the history does not record them.
     messages: Option<Vec<Messages>>,
     end: u64,
 }
 
-/// A call of a client.
+/// One client call, as shown in the report.
 #[derive(Serialize)]
 pub(super) struct Call {
     pub(super) number: u64,
     pub(super) client: String,
     pub(super) member: u64,
-    /// The login whose token went with it.
+    /// Number of the login call whose token this call used.
     pub(super) token: Option<u64>,
     pub(super) from: u64,
-    /// None if its client never heard of it again.
+    /// Time at which the call returned, or `None` if it never did.
     pub(super) to: Option<u64>,
     pub(super) op: String,
-    /// `ok`, `refused` or `unknown`.
+    /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Where it stands in the log, or index of the view from which it was answered.
+    /// Log index of the call's entry, or the applied index of the state that served it.
     index: Option<u64>,
 }
 
-/// One member over time.
+/// Changes of one member's state and leadership over time.
 #[derive(Default, Serialize)]
 struct Member {
-    /// Applied index and auth revision (0 while auth is off), each time that one of them changes.
+    /// Time, applied index and auth revision (0 while auth is off) at each change of state.
     states: Vec<(u64, u64, u64)>,
-    /// When it became leader, or stopped being it, and the term.
+    /// Time, whether the member is the leader, and the term at each change of role.
     leads: Vec<(u64, bool, u64)>,
 }
 
-/// One entry of the log.
+/// One raft log entry and its outcome, as shown in the report.
 #[derive(Serialize)]
 struct Entry {
     index: u64,
@@ -67,11 +67,11 @@ struct Entry {
     call: Option<u64>,
     kind: String,
     user: String,
-    /// Auth revision under which its user was looked up, and the one after it.
+    /// Auth revision at which the entry's user was looked up. `revision` is the auth revision after the entry.
     header: u64,
     revision: u64,
     decision: String,
-    /// Members that decided otherwise than the first one.
+    /// Members whose decision differs from that of the first member to apply the entry, with their decisions.
     others: Vec<(u64, String)>,
 }
 
@@ -117,7 +117,7 @@ impl Data {
 }
 
 impl Call {
-    /// A call that has no answer yet.
+    /// Returns the pending call that an `Invoke` event starts, or `None` for any other event.
     fn begun(at: u64, what: &What) -> Option<Call> {
         let What::Invoke {
             call,
@@ -144,11 +144,11 @@ impl Call {
     }
 }
 
-/// What has been read so far.
+/// Accumulates the report's data while the events of a history are read.
 #[derive(Default)]
 struct Reading {
     calls: Vec<Call>,
-    /// Calls by the ids of their entries.
+    /// Call numbers by the request ID of their log entry.
     proposed: BTreeMap<u64, u64>,
     members: Vec<Member>,
     entries: BTreeMap<u64, Entry>,
@@ -225,7 +225,7 @@ impl Reading {
     }
 
     fn fault(&mut self, at: u64, what: &str) {
-        // A member without power cannot report that it does not lead any more.
+        // A killed member cannot report that it lost its leadership, so the loss is recorded here.
         let killed = what
             .strip_prefix("kill n")
             .and_then(|number| number.parse().ok());
@@ -236,7 +236,7 @@ impl Reading {
     }
 
     fn call(&mut self, number: u64) -> Option<&mut Call> {
-        // They are numbered as they begin.
+        // Calls are numbered in the order in which they start, so the list is sorted.
         let place = self.calls.binary_search_by_key(&number, |call| call.number);
         self.calls.get_mut(place.ok()?)
     }

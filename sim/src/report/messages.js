@@ -1,6 +1,8 @@
-// Messages between members, in the span that the timeline shows: arrows between the members' lines, and a row for each.
-// Like messages are one list: what they have in common, and for each how many milliseconds after the one before it was sent, and after
-// how many it arrived, or why it did not.
+// Message view of the report: shows the raft messages in the timeline's visible range as arrows between members and as
+// table rows.
+// Similar messages are encoded as one list: their shared fields, then two values per message. The first is the time in
+// milliseconds since the previous message was sent. The second is the latency in milliseconds, or the reason why the
+// message was lost.
 const MESSAGES = 500, LINE = 44;
 const kinds = {
   "app": ["append", "done"], "app-resp": ["append response", "unknown"], "app-reject": ["append rejection", "refused"],
@@ -21,7 +23,7 @@ for (const [from, to, kind, term, index, entries, commit, figures] of d.messages
 }
 messages.sort((a, b) => a.sent - b.sent);
 const span = (a, b) => a === b ? `${a}` : `${a} to ${b}`;
-// An append names the entry before its first one; a reader wants to know which ones it brings.
+// An append carries the index of the entry before its first one. Show the range of entries that it contains instead.
 const indices = m => m.kind === "app" && m.entries ? span(m.index + 1, m.index + m.entries) : m.index || "";
 const became = m => m.lost !== null ? `lost: ${m.lost}` : m.arrived === null ? "under way at the end" : s(m.arrived);
 const messageCells = m => [s(m.sent), became(m), "n" + m.from, "n" + m.to, m.name, m.term, indices(m), m.entries || "", m.commit || ""];
@@ -34,7 +36,7 @@ id("silent").hidden = !!messages.length;
 id("silent").textContent = d.messages ? "The members sent each other nothing."
   : "This history does not tell which messages the members sent each other. Those of earlier versions and of real clusters never do.";
 
-// Entries and snapshots that members did not get, which is why they were behind. Each line leads to its messages.
+// Lists the lost appends and snapshots, which explain why a member lagged. Each button zooms to its messages.
 function missed(inSpan) {
   const by = new Map();
   for (const m of inSpan) if (m.lost !== null && (m.kind === "app" || m.kind === "snap")) {
@@ -76,7 +78,7 @@ function drawArrows(those) {
   ink.strokeStyle = of("line"); ink.lineWidth = 1;
   d.members.forEach((_, m) => { ink.beginPath(); ink.moveTo(LEFT, y(m + 1)); ink.lineTo(width, y(m + 1)); ink.stroke(); });
   lines = those.map(m => {
-    // A message that never arrived ends half way.
+    // The arrow of a message that never arrived ends partway.
     const gone = m.arrived === null, a = [x(m.sent), y(m.from)], whole = y(m.to) - a[1];
     const b = gone ? [a[0] + 8, a[1] + whole * .4] : [x(m.arrived), y(m.to)];
     ink.strokeStyle = ink.fillStyle = of(m.lost !== null ? "blamed" : m.colour);
@@ -91,7 +93,7 @@ function drawArrows(those) {
   ink.fillStyle = of("ground"); ink.fillRect(0, 0, LEFT - 2, height); ink.fillStyle = of("text");
   d.members.forEach((_, m) => ink.fillText(`n${m + 1}`, 4, y(m + 1) + 4));
 }
-// The message whose arrow is nearest to the pointer, if one is near.
+// Returns the message whose arrow is nearest to the pointer, if one is within 8 pixels.
 function pointed(event) {
   const edge = arrows.getBoundingClientRect(), px = event.clientX - edge.left, py = event.clientY - edge.top;
   let best = 8, found = null;
@@ -106,7 +108,7 @@ function choose(message) {
   chosen = message; id("message").textContent = message ? told(message) : "";
   drawArrows(visible.length > MESSAGES ? [] : visible);
 }
-// The next message of those in view, or the one before.
+// Selects the next (`by` = 1) or previous (`by` = -1) visible message.
 function step(by) {
   if (!visible.length || visible.length > MESSAGES) return;
   const place = visible.indexOf(chosen);
@@ -119,7 +121,7 @@ arrows.onpointermove = event => {
 };
 arrows.onclick = event => choose(pointed(event));
 id("heartbeats").onchange = id("find-message").oninput = drawMessages;
-// Narrows the span around its middle until everything in it can be shown.
+// Zooms in around the middle of the visible range until all its messages can be shown.
 id("fit").onclick = () => {
   const middle = (from + to) / 2, after = visible.findIndex(m => m.sent >= middle), half = Math.floor(MESSAGES * .4);
   const centre = after < 0 ? visible.length : after, first = Math.max(0, Math.min(centre - half, visible.length - 2 * half));

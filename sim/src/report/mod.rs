@@ -1,5 +1,5 @@
-//! The report of a run for people: one HTML file that holds everything it shows and asks no network. It is made of a history
-//! and of what the judge says about it, so it can be built again at any time.
+//! HTML report of a run: one self-contained file that makes no network requests. It is built from a history and the
+//! checker's verdict, so it can be regenerated at any time.
 
 mod data;
 mod story;
@@ -13,19 +13,20 @@ use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
 use story::Step;
 
-/// The page without its data, which stands where [`PLACE`] does, and without its view of messages.
+/// HTML template of the report. The run's data replaces [`PLACE`], and the script of the message view replaces
+/// `MESSAGES_PLACE`.
 const PAGE: &str = include_str!("page.html");
 const PLACE: &str = "{{data}}";
 const MESSAGES: &str = include_str!("messages.js");
 const MESSAGES_PLACE: &str = "{{messages}}";
 
-/// All that stands on it.
+/// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
 struct Content<'p> {
     #[serde(flatten)]
     data: Data,
     story: Vec<Step>,
-    /// The text of the plan that was run, if it is known.
+    /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
 }
@@ -43,12 +44,12 @@ impl<'p> Content<'p> {
     }
 }
 
-/// The page for `history`, which the judge has answered with `verdict`; `again` are the commands that make the run again.
+/// Returns the HTML report for `history` and its `verdict`. `again` holds the command lines that reproduce the run.
 pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
-/// Likewise, with the text of the plan beside what happened.
+/// Returns the HTML report like `page`, and also shows the TOML text `plan` next to the run's key events.
 pub fn page_with_plan(
     history: &History,
     verdict: &Verdict,
@@ -58,11 +59,11 @@ pub fn page_with_plan(
     let content = Content::of(history, verdict, again, plan);
     let data = serde_json::to_string(&content).expect("it holds nothing that JSON lacks");
     let page = PAGE.replacen(MESSAGES_PLACE, MESSAGES, 1);
-    // A value that closes the script would end the data there.
+    // Escape `<`, so that a value containing `</script>` cannot end the data element.
     page.replacen(PLACE, &data.replace('<', "\\u003c"), 1)
 }
 
-/// What happened, in at most a dozen lines.
+/// Returns a summary of the run's key events, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let content = Content::of(history, verdict, &[], None);
     let line = |step: &Step| format!("{:>9}  {}", step.at, step.what);

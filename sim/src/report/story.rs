@@ -1,26 +1,27 @@
-//! What a reader must know of a run, in a dozen steps.
+//! Selects the key events of a run (its "story") for the report, at most twelve of them.
 
 use super::data::{Call, Data};
 use gatehouse_judge::words;
 use serde::Serialize;
 
-/// Most steps of a story.
+/// Maximum number of events in a run's summary.
 const STEPS_MAX: usize = 12;
 
-/// Most faults, auth changes and writes, each, in the story of a long run.
+/// Maximum number of events of each kind (faults, auth changes, writes) in the summary of a long run.
 const EACH_MAX: usize = 3;
 
-/// One of them.
+/// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
 pub(super) struct Step {
-    /// Virtual time, as it is told.
+    /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
-    /// Whether the verdict names it.
+    /// Whether the verdict refers to this event.
     named: bool,
 }
 
-/// The calls that the verdict names, and what came closest before their end: faults, auth changes and writes, then other calls.
+/// Returns the key events in time order: the calls that the verdict names, and the latest faults, auth changes and
+/// writes before those calls ended. Other calls are included if there are few of them.
 pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
     let (blamed, mut others): (Vec<&Call>, Vec<&Call>) = data
         .calls
@@ -29,14 +30,14 @@ pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
     let ends = blamed.iter().map(|call| call.to.unwrap_or(call.from));
     let last = ends.max().unwrap_or(u64::MAX);
     others.retain(|call| call.from <= last && is_planned(call));
-    // Without a call to blame, the verdict is about a member, and the story is what happened to that one.
+    // A verdict that names no call is about a member, so only that member's faults are shown.
     let member = data
         .sentence
         .split(' ')
         .next()
         .filter(|word| blamed.is_empty() && is_member(word));
     let faults = data.faults.iter().filter(|(at, what)| {
-        // The first start of each member is none of it.
+        // The initial start of a member is not of interest.
         *at <= last
             && !what.ends_with("starts at index 0")
             && member.is_none_or(|member| what.contains(member))
@@ -60,7 +61,7 @@ pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
         let closest = others.extract_if(.., |call| matters(call)).take(EACH_MAX);
         steps.extend(closest.map(|call| step(call, false)));
     }
-    // A plan that was made smaller is told in full.
+    // A small plan, such as a minimised one, is shown in full.
     if others.len() <= STEPS_MAX {
         steps.extend(others.iter().map(|call| step(call, false)));
         steps.extend(faults);
@@ -75,12 +76,13 @@ fn is_member(word: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// Whether a client of the plan made it: not the set-up, the final check, or a member for a client that waits for a lock.
+/// Whether the call was made by a client of the plan, and not by the setup, the final liveness check, or a member
+/// acting for a lock waiter.
 fn is_planned(call: &Call) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }
 
-/// Whether it is a write that took place.
+/// Whether the call is a successful write.
 fn changes_keys(call: &Call) -> bool {
     let kinds = [
         "put",
@@ -94,7 +96,7 @@ fn changes_keys(call: &Call) -> bool {
     call.outcome.starts_with("done") && kinds.iter().any(|kind| call.op.starts_with(kind))
 }
 
-/// Whether it is an auth change that took place.
+/// Whether the call is a successful auth change.
 fn changes_auth(call: &Call) -> bool {
     let kinds = ["user-", "role-", "grant-", "revoke-", "change-", "auth-"];
     let reads = [

@@ -1,4 +1,4 @@
-//! The page of a failing run says what went wrong, needs nothing from elsewhere, and cannot be broken by what it shows.
+//! Tests that the HTML report explains a failure, is self-contained, and escapes the data that it shows.
 
 use super::*;
 use crate::run::{Options, run};
@@ -74,14 +74,14 @@ steps = [{ do = "put", key = "</script><b>", value = "1" }]
 #[test]
 fn a_story_has_the_cause_of_the_failure() {
     for (scenario, bug, cause) in [
-        // Both happen while the failing call is under way.
+        // In the first two cases, the cause occurs while the failing call is in flight.
         (
             "lock-revoked",
             Bug::LockOutlivesPermission,
             "grant-permission app read",
         ),
         ("new-enemy", Bug::SerializableNoRecheckA, "put s/"),
-        // No call is to blame.
+        // This verdict names no call.
         ("restless-leaders", Bug::VoteNotStored, "kill n3"),
     ] {
         let (_, run) = page_of(bug, &scenarios::named(scenario).unwrap().plan);

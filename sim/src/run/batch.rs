@@ -1,5 +1,5 @@
-//! Many runs: plans times seeds, on several threads, with the results in the order in which they were asked for. Each run
-//! is on a thread of its own, so how many go at once changes nothing but the time it takes.
+//! Executes a batch of runs in parallel and delivers the results in the requested order. Each run has its own thread,
+//! so the number of jobs affects only the elapsed time.
 
 use crate::run::{Options, Run, run};
 use gatehouse_clients::plan::Plan;
@@ -8,23 +8,23 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 
-/// One run to be made.
+/// Plan, seed and options of one run in a batch.
 #[derive(Clone)]
 pub struct Work {
-    /// Scenario or drawn plan.
+    /// Scenario or generated plan to run.
     pub plan: Arc<Plan>,
-    /// Number that decides everything the plan leaves open.
+    /// Seed from which all random choices of the run are derived.
     pub seed: u64,
-    /// Bug, log, and what is expected of it.
+    /// Planted bug, logging and checks for the run.
     pub options: Options,
 }
 
-/// Makes the runs, `jobs` at a time, and hands each to `each` in order, until `each` breaks off.
+/// Executes the runs in `work`, `jobs` at a time, and passes the results to `each` in order until it returns `Break`.
 pub fn run_all(work: &[Work], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }
 
-/// The same for `count` runs, each of which is thought of when its turn comes.
+/// Executes `count` runs like `run_all`, but creates each one on demand by calling `work` with its index.
 pub fn run_each(
     count: usize,
     work: impl Fn(usize) -> Work + Sync,
@@ -33,7 +33,8 @@ pub fn run_each(
 ) {
     let next = AtomicUsize::new(0);
     let stop = AtomicBool::new(false);
-    // A bound keeps workers from running far ahead of whoever takes the results, each of which holds a history.
+    // The channel is bounded so that workers cannot get far ahead of the consumer, since each result holds a whole
+    // history.
     let (done, results) = mpsc::sync_channel(2 * jobs.max(1));
     std::thread::scope(|scope| {
         for _ in 0..jobs.clamp(1, count.max(1)) {
@@ -55,7 +56,7 @@ pub fn run_each(
         drop(done);
         let mut waiting = BTreeMap::new();
         let mut due = 0;
-        // Moved in, so that it is gone when this ends early and no worker waits for a place in it.
+        // The loop owns the receiver, so an early return drops it and unblocks workers that are waiting to send.
         for (number, result) in results {
             waiting.insert(number, result);
             while let Some(result) = waiting.remove(&due) {

@@ -1,5 +1,5 @@
-//! What a run must have seen before "ok" means anything, read from its history, and the one expectation about time: how
-//! long a client that retries may go without an answer.
+//! Measures a history against the plan's expectations: the minimum counts that a run must reach before the verdict "ok"
+//! is meaningful, and the longest time that a retrying client may wait for a response.
 
 use gatehouse_clients::plan::{Expect, Plan};
 use gatehouse_judge::marks::Marks;
@@ -7,20 +7,20 @@ use gatehouse_judge::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a run has seen.
+/// Number of client calls in a run, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
-    /// Logins that gave a token.
+    /// Number of logins that returned a token.
     pub(crate) logins_ok: u64,
-    /// Logins that were refused.
+    /// Number of logins that were rejected, not counting `Unavailable` errors.
     pub(crate) logins_refused: u64,
-    /// Key-value calls that were allowed.
+    /// Number of key-value calls that succeeded.
     pub(crate) allowed: u64,
-    /// Calls that were refused for lack of a right.
+    /// Number of calls that failed with `PermissionDenied`.
     pub(crate) denied: u64,
 }
 
-/// The clients' calls, each with its end; set-up and the proof of liveness do not count.
+/// Returns the client name, operation and outcome of every completed call in `history`.
 fn calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outcome)> {
     let mut open = BTreeMap::new();
     history
@@ -41,7 +41,8 @@ fn calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outcome)> {
 }
 
 impl Seen {
-    /// Counts what the plan's clients saw.
+    /// Counts the outcomes of the calls made by the plan's clients. Calls of the set-up and of the liveness check are
+    /// ignored.
     pub(crate) fn count(plan: &Plan, history: &History) -> Seen {
         let mut seen = Seen::default();
         for (client, op, outcome) in calls(history) {
@@ -62,7 +63,8 @@ impl Seen {
         seen
     }
 
-    /// What is missing, in one sentence; none if the run saw enough.
+    /// Returns a message that lists every counter and coverage point below its minimum in `expect`, or `None` if all
+    /// minimums were reached.
     pub(crate) fn shortfall(&self, expect: &Expect, marks: &Marks) -> Option<String> {
         let counts = [
             ("logins that succeed", self.logins_ok, expect.logins_ok),
@@ -93,19 +95,20 @@ impl Seen {
     }
 }
 
-/// The longest time that a client which retries went without an answer.
+/// A period in which a retrying client received no definite response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Gap {
     /// Name of the client.
     pub(crate) client: String,
-    /// The first call that was not answered.
+    /// Number of the first call in the gap.
     pub(crate) call: u64,
-    /// Virtual time until the next answer.
+    /// Length of the gap, in virtual time.
     pub(crate) lasted: Duration,
 }
 
-/// The longest gap of any retrying client before the cluster was healed: from the start of a call to the next answer.
-/// A decision is an answer, whether yes or no; an error that says nothing is not.
+/// Returns the longest time that any retrying client waited for a definite response before the faults were healed.
+///
+/// A gap starts when a call is sent. It ends with the next success or `PermissionDenied`; other errors do not end it.
 pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<Gap> {
     let mut owner = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
@@ -163,7 +166,7 @@ mod tests {
         toml::from_str(text).unwrap()
     }
 
-    /// Calls of client `c`, one after the other: start and end in milliseconds, and how each ended.
+    /// Builds a history of sequential calls by client `c` from `(start_ms, end_ms, outcome)` tuples.
     fn history(calls: &[(u64, u64, Outcome)]) -> History {
         let mut events = Vec::new();
         for (at, (start, end, outcome)) in calls.iter().enumerate() {

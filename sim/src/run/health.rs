@@ -1,5 +1,5 @@
-//! The properties of a healthy cluster, however slow it is: it answers every call and keeps its leader (P22), also during maintenance
-//! (P23). [`Plan::is_healthy`] decides to which plans they apply.
+//! Checks that a fault-free cluster, however slow, serves every call and keeps its leader (property P22), and that
+//! maintenance causes no election (P23). [`Plan::is_healthy`] selects the plans to which these properties apply.
 
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{Event, Op, Outcome, What};
@@ -7,20 +7,21 @@ use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A healthy slow cluster makes progress.
+/// Id of the property "a slow but fault-free cluster makes progress".
 pub(super) const SLOW_PROGRESS: &str = "P22";
 
-/// Maintenance causes no election.
+/// Id of the property "maintenance causes no election".
 const MAINTENANCE: &str = "P23";
 
-/// Returns the first violation in the `events` of a plan's run.
+/// Returns the first violation of P22 or P23 in `events`. Returns `None` if there is none or the plan is not
+/// fault-free.
 pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     if !plan.is_healthy() {
         return None;
     }
     let mut open = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
-    // The cluster has formed once a member has served a call of a client.
+    // The cluster counts as formed once any member has served a client call.
     let mut has_served = BTreeSet::new();
     let mut defragmented = BTreeSet::new();
     for Event { at_us, what } in events {

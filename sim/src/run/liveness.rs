@@ -1,10 +1,13 @@
-//! The second half of a run: the faults are healed, and from now on the cluster owes progress. On every voter a fresh login and a
-//! permitted write must succeed within [`Limits::service`]; then all voters must reach one applied index, at which their hashes are
-//! read for the judge, and learners must catch up with that index. The plan's costs stay in force, and the limits grow with them.
+//! The liveness check, which runs after all faults are healed and verifies that the cluster makes progress again.
 //!
-//! A member that has been removed, or whose data is damaged or gone, owes nothing. `docs/server.md`: "A member that was removed
-//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory cannot start
-//! again under its old identity".
+//! On every voter, a fresh login and a permitted write must succeed within [`Limits::service`]. All voters must then
+//! reach the same applied index, at which their hashes are recorded for the checker, and all learners must catch up
+//! with that index. The plan's simulated costs (latency, bandwidth, sync and CPU time) still apply, and the time limits
+//! grow with them.
+//!
+//! A member that was removed, or whose data is damaged or lost, is exempt. `docs/server.md`: "A member that was removed
+//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory
+//! cannot start again under its old identity".
 
 use crate::run::cluster::client_keepalive;
 use crate::run::world::World;
@@ -21,47 +24,53 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time from healing to service with election timeouts of up to a second. Measured over 20 seeds for each kind of fault: at worst
-/// 3.0 s to the first write when both ends of a connection ping.
+/// Time allowed from healing until a member serves again, for election timeouts of up to one second.
+///
+/// Measured over 20 seeds for each kind of fault, the first write took at most 3.0 s when both ends of a connection
+/// send keepalive pings.
 const RECOVERY_MS: u64 = 5_000;
 
-/// Time in which members that answer must be seen at one applied index. The index moves while short-lived tokens are used and links
-/// are slow: within 7 s, one of 6,000 generated plans had no such moment.
+/// Time allowed for all responsive members to report the same applied index.
+///
+/// The index keeps advancing while short-lived tokens are in use and links are slow. With a limit of 7 s, one of 6,000
+/// generated plans failed.
 const SAME_INDEX_MS: u64 = 60_000;
 
-/// Time after which a single call is repeated.
+/// Base timeout of a single call, after which the call is retried.
 const CALL_MS: u64 = 2_000;
 
-/// Round trips, each with a sync, of a login and a write on a new connection to a follower.
+/// Number of round trips, each with a sync, needed for a login and a write on a new connection to a follower.
 const CALL_ROUND_TRIPS: u64 = 8;
 
-/// Round trips to reconnect, elect a leader and find the end of a follower's log, and then make those calls.
+/// Number of round trips needed to reconnect, elect a leader, find the end of a follower's log, and then log in and
+/// write.
 const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
-/// Time limits of the final check, in virtual time.
+/// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
 struct Limits {
-    /// From healing until a member serves.
+    /// Maximum time from healing until a member serves requests.
     service: Duration,
-    /// Until all members have been seen at one applied index.
+    /// Maximum time until all members have reported the same applied index.
     same_index: Duration,
-    /// For one call.
+    /// Timeout of a single call.
     call: Duration,
 }
 
 impl Limits {
     fn of(plan: &Plan) -> Limits {
-        // The constants include the round trips of a local network.
+        // The constants already cover the round trips of a local network.
         let is_far = plan.long_round_trip_ms().is_some();
         let round_trip = plan.sync_ms() + if is_far { plan.round_trip_ms() } else { 0 };
-        // A member may have to fetch everything, in a snapshot whose parts take a round trip each, apply it, and compact it.
+        // In the worst case a member must fetch all data as a snapshot, at one round trip per part, then apply and
+        // compact it.
         let work = plan.total_work();
         let parts = work.bytes / plan.cluster.snapshot_part_bytes as u64;
         let parts = if is_far { parts } else { 0 };
         let catch_up = 2 * plan.transfer_ms(work) + 3 * plan.apply_ms(work) + parts * round_trip;
         let recovery = RECOVERY_MS.max(RECOVERY_MS * plan.cluster.election_ms / 1_000);
         let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
-        // A client may first have to notice that its own connection is dead.
+        // A client may first have to detect that its own connection is dead.
         let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
         Limits {
             service,
@@ -71,34 +80,35 @@ impl Limits {
     }
 }
 
-/// Pause between two tries.
+/// Delay between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
-/// A login while the cluster has as many tokens as it may have.
+/// Error message for a login when the cluster has reached its token limit.
 const TOO_MANY: &str = "etcdserver: too many requests";
 
-/// A signed token that was given just before the last late change of auth.
+/// Error message for a JWT that was issued just before a late auth change took effect.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 
-/// How long a token lives that is signed for the proof: longer than that, whatever the members' clocks have come to show.
+/// TTL in seconds of the JWTs that the liveness check signs itself. It outlasts the check even if member clocks are
+/// skewed.
 const ISSUED_TTL_S: u64 = 3_600;
 
-/// Why progress was not proven.
+/// Reason why the liveness check did not pass.
 #[derive(PartialEq)]
 pub(crate) enum Failure {
-    /// What was not achieved in time, in one sentence.
+    /// The cluster did not recover in time. The string describes the step that failed.
     Late(String),
-    /// The plan's own limit of tokens keeps a proof from logging in. `docs/etcd-users.md`: "At that limit, a login that does not
-    /// end one of its own user's tokens is refused with `too many requests`."
+    /// The plan's token limit prevents the liveness check from logging in. `docs/etcd-users.md`: "At that limit, a
+    /// login that does not end one of its own user's tokens is refused with `too many requests`."
     NoRoom,
 }
 
-/// Proves that every member serves again, and reads their hashes.
+/// Checks that every voter serves requests again, then records the members' hashes at a common applied index.
 ///
 /// # Errors
-/// What was not achieved in time.
+/// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
 pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
     let healed = Instant::now();
     let members: Vec<_> = (1..=world.cluster.size())
@@ -114,7 +124,7 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
     let mut token = None;
     let mut failures = Vec::new();
     for member in members {
-        // Each proof ends by itself at the bound, so all are awaited: none is cut off in the middle of a call.
+        // Every task stops at its own deadline. Await all of them, so that none is aborted in the middle of a call.
         match member.await {
             Ok(Ok(login)) => token = login.or(token),
             Ok(Err(failure)) => failures.push(failure),
@@ -123,7 +133,7 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
             ))),
         }
     }
-    // A member that is stuck comes before one that could not be tried.
+    // Report a stuck member in preference to a member that could not be checked.
     match failures
         .into_iter()
         .min_by_key(|failure| *failure == Failure::NoRoom)
@@ -141,7 +151,7 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
     }
 }
 
-/// The client that proves one member's service.
+/// Client that checks whether one member serves a login and a write after healing.
 struct Prover {
     world: Arc<World>,
     member: u64,
@@ -193,9 +203,11 @@ impl Prover {
         }
     }
 
-    /// How long a login may be overtaken by those of the other proofs. Where a user may not have a token for each of them, they
-    /// end each other's, and that goes on for as long as several are left. `docs/etcd-users.md`: "The next login ends the
-    /// token of this user that has been unused for longest".
+    /// Returns how long after healing this client may keep logging in again when its token is rejected.
+    ///
+    /// The liveness clients of all members log in as the same user. If that user may not hold one token per member,
+    /// they evict each other's tokens for as long as several are running. `docs/etcd-users.md`: "The next login ends
+    /// the token of this user that has been unused for longest".
     fn patience(&self) -> Duration {
         if self.world.plan.tokens.per_user_max < self.world.cluster.size() {
             self.limits.same_index
@@ -204,13 +216,16 @@ impl Prover {
         }
     }
 
-    /// How tokens are signed for a member that cannot sign them itself.
+    /// Returns the JWT settings if this member only verifies JWTs, in which case the client must sign its own.
     fn outside_issuer(&self) -> Option<&SignedTokens> {
         let signed = self.world.plan.cluster.signed_tokens.as_ref();
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
-    /// Repeats a call until it is done, or the member is lost. A login while auth is off is as done as it can be.
+    /// Retries `op` until it succeeds, or returns `None` once the member is no longer required to serve.
+    ///
+    /// Two errors are also returned as results: "authentication is not enabled", and a rejected token, after which the
+    /// caller logs in again.
     async fn until_done(
         &mut self,
         op: &Op,
@@ -236,8 +251,8 @@ impl Prover {
                 {
                     return Ok(Some(called));
                 }
-                // Other proofs log in as the same user, and may have made room for themselves at the limit of its tokens.
-                // Whether this token could end is the judge's question; here a new login must do.
+                // The other liveness clients log in as the same user and may have evicted this token at the per-user
+                // limit. The checker decides whether the rejection was legitimate; here it is enough to log in again.
                 Outcome::Refused { message, .. }
                     if (message == INVALID_TOKEN || message == OLD_REVISION)
                         && token.is_some()
@@ -269,19 +284,21 @@ impl Prover {
     }
 }
 
-/// Reads every member's hashes at one applied index, not necessarily at one time: the cluster has work of its own (it
-/// reports and expires tokens), so an index may be over before the last member has been asked. All are asked at once, since
-/// asking is itself a use of a token, which the cluster reports.
+/// Records every member's hashes at the same applied index, then waits for the learners to reach that index.
+///
+/// The members need not be at that index at the same time. The cluster proposes entries of its own (token refreshes and
+/// expiries), so the index may advance before the last member is queried. All members are queried concurrently, because
+/// each query uses a token and so causes another refresh entry.
 async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), String> {
     let mut seen: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
     let (start, limits) = (Instant::now(), Limits::of(&world.plan));
-    // When all members were last known to answer.
+    // Last time at which all members responded.
     let mut alive = start;
     let mut callers: BTreeMap<u64, Caller> = BTreeMap::new();
     loop {
         let mut last = Vec::new();
         let (mut answered, mut refused) = (0, None);
-        // One may be lost only now.
+        // Recompute the list in every round, since a member can go out of service at any time.
         let all = 1..=world.cluster.size();
         let members: Vec<u64> = all
             .filter(|member| world.cluster.owes_service(*member))
@@ -305,7 +322,7 @@ async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Strin
                 Err(status) => {
                     let (code, message) = (code_name(&status), status.message());
                     last.push(format!("n{member}: {code} \"{message}\""));
-                    // Without one: auth may have been off at the last login, and be on now.
+                    // A missing token also needs a login: auth may have been enabled since the last attempt.
                     let needs_login = message == INVALID_TOKEN || token.is_none();
                     refused = needs_login.then_some(member).or(refused);
                 }
@@ -337,8 +354,8 @@ async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), Strin
     }
 }
 
-/// Waits until every learner has applied `index`. Learners are not asked for more, because of `docs/behaviours.md`: "Until then it
-/// answers only Status and serializable reads".
+/// Waits until every learner has applied `index`. Nothing more is required of a learner. `docs/behaviours.md`: "Until
+/// then it answers only Status and serializable reads".
 async fn await_learners(world: &World, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {
@@ -362,7 +379,7 @@ fn prober(world: &Arc<World>) -> Caller {
 
 type Asked = (u64, Caller, Result<HashKvResponse, Status>);
 
-/// Asks every member for its hashes, each over connections of its own.
+/// Spawns one task per member that requests the member's hashes, each over its own connections.
 fn ask_all(
     callers: impl Iterator<Item = (u64, Caller)>,
     token: Option<&Token>,
@@ -393,7 +410,8 @@ async fn log_in(world: &Arc<World>, member: u64, user: &Liveness) -> Option<Toke
     };
     let mut prober = prober(world);
     if is_signed {
-        // One token for all members, whose clocks may differ by more than a login's lives.
+        // Sign one long-lived JWT for all members, because their clocks may differ by more than the TTL of a login's
+        // JWT.
         prober.issue(call, &issue(user)).await.token
     } else {
         prober.call(call).await.token

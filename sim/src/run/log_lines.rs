@@ -1,5 +1,5 @@
-//! The log of a run, on virtual time. It goes to stderr, belongs to the run's own thread, and changes nothing: the trace
-//! hash is the same with and without it.
+//! Logging for a run, with timestamps in virtual time. The subscriber writes to stderr and is installed only on the
+//! run's thread. Logging does not affect the run: the trace hash is the same with and without it.
 
 use madsim::time::TimeHandle;
 use std::fmt;
@@ -11,7 +11,7 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt as _;
 
-/// Prints the virtual time since the start of the run.
+/// Log timestamp formatter that prints the virtual time since the start of the run.
 struct VirtualTime;
 
 impl FormatTime for VirtualTime {
@@ -23,10 +23,10 @@ impl FormatTime for VirtualTime {
     }
 }
 
-/// Checks what `--log-level` or `RUST_LOG` says: a level, or directives such as `gatehouse=debug,raft=info`.
+/// Validates the value of `--log-level` or `RUST_LOG`: a level, or directives such as `gatehouse=debug,raft=info`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the parser's message if `directives` is malformed.
 pub fn check(directives: &str) -> Result<(), String> {
     targets(directives).map(drop)
 }
@@ -37,13 +37,15 @@ fn targets(directives: &str) -> Result<Targets, String> {
         .map_err(|error: tracing_subscriber::filter::ParseError| error.to_string())
 }
 
-/// A subscriber that writes to stderr. Make it outside the simulation's thread: its own tables must not take part in
-/// the order in which that thread seeds hash tables.
+/// Creates a log subscriber that writes to stderr.
+///
+/// Call this outside the simulation thread. Otherwise the subscriber's hash tables would change the order in which that
+/// thread seeds its own.
 pub fn to_stderr(directives: &str) -> Dispatch {
     to(directives, || Lossy(std::io::stderr()))
 }
 
-/// Drops what cannot be written: a log that nobody reads any more must not change what happens.
+/// Writer that ignores I/O errors, so that a closed log pipe cannot affect a run.
 struct Lossy<W>(W);
 
 impl<W: Write> Write for Lossy<W> {
@@ -58,7 +60,7 @@ impl<W: Write> Write for Lossy<W> {
     }
 }
 
-/// A subscriber that writes to `writer`.
+/// Creates a log subscriber that writes to `writer`, filtered by `directives`.
 pub fn to<W>(directives: &str, writer: W) -> Dispatch
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
@@ -67,28 +69,30 @@ where
         .with_timer(VirtualTime)
         .with_ansi(false)
         .with_writer(writer);
-    // What `check` would have refused shows nothing.
+    // Invalid directives, which `check` rejects, disable all output.
     let targets = targets(directives).unwrap_or_default();
     Dispatch::new(tracing_subscriber::registry().with(lines).with(targets))
 }
 
-/// How the simulated runtime's panic begins when the run's time is over.
+/// Prefix of madsim's panic message when a run exceeds its virtual time limit.
 pub(crate) const TIME_IS_OVER: &str = "time limit exceeded";
 
-/// How it begins when everybody waits and nothing can happen any more.
+/// Prefix of madsim's panic message on a deadlock, when all tasks are blocked and no timer is pending.
 pub(crate) const NOTHING_CAN_HAPPEN: &str = "no events";
 
-/// Whether the simulated runtime itself ended the run.
+/// Whether `panic` is a message with which madsim aborts a run (time limit or deadlock).
 fn is_the_runtimes(panic: &str) -> bool {
     panic.starts_with(TIME_IS_OVER) || panic.starts_with(NOTHING_CAN_HAPPEN)
 }
 
-/// Replaces the panic message by one line with the virtual time: inside a run, file and line of a panic say less than the
-/// moment, and the whole report follows with the verdict.
+/// Installs a panic hook that prints a panic inside a simulation as one line with the virtual time.
+///
+/// In a run, the time of a panic is more useful than its source location, and the full report follows with the verdict.
+/// Panics outside a simulation go to the previous hook.
 pub fn report_panics() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match TimeHandle::try_current() {
-        // The runtime's way of saying that a run is not over in time, or never will be: the verdict says it better.
+        // madsim panics to signal a time limit or a deadlock. The verdict reports both more clearly.
         Some(_) if panic.payload_as_str().is_some_and(is_the_runtimes) => {}
         Some(time) => {
             let thread = std::thread::current();
@@ -98,7 +102,7 @@ pub fn report_panics() {
                 .map(ToString::to_string)
                 .unwrap_or_default();
             let text = panic.payload_as_str().unwrap_or("no message");
-            // Nothing can be done about a stderr that is gone.
+            // There is no way to report a failure to write to stderr.
             let _ = writeln!(
                 std::io::stderr(),
                 "{name}: panic at {:.6} s virtual time, {at}: {text}",

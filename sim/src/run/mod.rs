@@ -1,7 +1,8 @@
-//! One run: a plan and a seed, on a thread of its own, to a verdict.
+//! Executes one run: simulates a plan with a seed on a dedicated thread, and returns the verdict.
 //!
-//! A run is a safety phase (clients work, faults strike), a healing, and a liveness phase. Then the judge reads the
-//! history; what the run itself noticed (a panic, no progress, too little seen) comes after the judge's objections.
+//! A run has a safety phase, in which clients work and faults are injected, then the faults are healed, and a liveness
+//! phase follows. The checker then reads the history. A violation that the checker finds takes precedence over failures
+//! that the simulator detects itself (a panic, no progress, insufficient coverage).
 
 mod batch;
 mod cluster;
@@ -41,63 +42,64 @@ use tracing::Dispatch;
 use window_passages::Passages;
 use world::World;
 
-/// Stack of the thread that simulates: the whole cluster runs on it, deep futures included.
+/// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
 const SIMULATION_STACK: usize = 8 << 20;
 
-/// Stack of the thread that judges: its search goes deep.
+/// Stack size of the checker thread, whose search recurses deeply.
 const JUDGE_STACK: usize = 64 << 20;
 
-/// What a run depends on besides plan and seed. None of it but the bug may change the trace hash.
+/// Settings of a run besides its plan and seed. Only `bug` may affect the trace hash.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// The planted bug; the plan's own with `None`.
+    /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
     pub bug: Option<Bug>,
-    /// Leaves the scenario's own expectations out, so that only the properties judge.
+    /// Whether to ignore the scenario's own expectations and check only the general properties.
     pub general: bool,
-    /// Judges by the members' records alone, and keeps no messages between them, for whoever makes many runs and reads no
-    /// explanation.
+    /// Whether to check only the members' records and not record raft messages. This is faster, for callers that
+    /// execute many runs and need no explanation.
     pub brief: bool,
-    /// Keeps the lines of the trace, to see where two of them part.
+    /// Whether to keep the lines of the trace, to find where two runs diverge.
     pub keep_trace: bool,
-    /// Where the log goes, if anywhere.
+    /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
 }
 
-/// The commit that this program was built from, as [`Header::commit`] has it: one build, plan and seed are one run, so
-/// whoever repeats a run needs it. The trace hash does not cover it.
+/// The commit that this program was built from, as recorded in [`Header::commit`]. Build, plan and seed determine a
+/// run, so reproducing a run requires the same commit. The trace hash does not include it.
 pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
 
-/// A run that is over.
+/// Result of a finished run, with its verdict and history.
 #[derive(Clone, Debug)]
 pub struct Run {
     /// Name of the plan.
     pub scenario: String,
-    /// Number that decided everything the plan left open.
+    /// Seed from which all random choices of the run were derived.
     pub seed: u64,
-    /// Slug of the planted bug, if one was on.
+    /// Slug of the planted bug, if one was enabled.
     pub bug: Option<&'static str>,
-    /// Whether anything was wrong, by the judge or by the run itself.
+    /// Verdict of the checker, or a failure that the simulator detected itself.
     pub verdict: Verdict,
-    /// Hash over everything that happened.
+    /// Hash of the run's trace, for checking determinism.
     pub trace_hash: u64,
-    /// Calls that clients made.
+    /// Number of calls that the clients made.
     pub ops: u64,
     /// Virtual time of the last event.
     pub virtual_time: Duration,
-    /// Real time, judging included.
+    /// Real duration of the run, including the checker.
     pub wall_time: Duration,
-    /// What went into the hash, a line each, if it was to be kept.
+    /// Lines of the trace that were hashed. Empty unless `keep_trace` was set.
     pub trace: Vec<String>,
-    /// How often each named window was passed, and each mark of [`marks`] is in the history.
+    /// Hit counts of each delay window, and of each coverage point in [`marks`].
     pub marks: Marks,
-    /// How long revocations took to reach every member, as far as local reads showed it.
+    /// Measured time for revocations to reach every member, as observed by serializable reads.
     pub staleness: Staleness,
-    /// All that the judge has read.
+    /// History of the run, as read by the checker.
     pub history: History,
 }
 
 impl Run {
-    /// Whether the judge found the planted bug: an objection of a property, not a crash and not a lack of progress.
+    /// Whether a planted bug was enabled and detected as a property violation. A panic or a lack of progress does not
+    /// count.
     pub fn found_bug(&self) -> bool {
         self.bug.is_some()
             && self.verdict.kind == VerdictKind::Violation
@@ -105,20 +107,20 @@ impl Run {
     }
 }
 
-/// Names of what a run itself objects to, where a property of the judge would stand.
+/// Property names for the failures that the simulator detects itself, used in verdicts like the checker's properties.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
 
-/// How the simulation ended, if it came to its end.
+/// Results of the setup and the liveness check of a simulation that ran to completion.
 struct Ended {
     setup: Result<(), SetupFailure>,
     liveness: Result<(), liveness::Failure>,
 }
 
-/// Runs `plan` with `seed`.
+/// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     syscall_shim::install();
     let start = Instant::now();
@@ -178,7 +180,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     }
 }
 
-/// Simulates on a fresh thread: thread-local generators and hash tables of an earlier run would shift this one.
+/// Runs the simulation on a fresh thread, because thread-local RNGs and hash tables left by an earlier run would change
+/// this one.
 fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
@@ -191,7 +194,7 @@ fn simulate(
     let simulation = move || {
         plant(bug);
         let passages = Passages::install(&plan, seed, recorder.clone());
-        // The receiver outlives the thread.
+        // The send cannot fail, because the receiver outlives the thread.
         let _ = marked.send(passages.clone());
         recorder.watch_mail();
         let mut config = madsim::Config::default();
@@ -202,7 +205,7 @@ fn simulate(
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
             runtime.block_on(phases(plan, seed, recorder, passages))
         };
-        // The runtime is made under the log, since it makes spans that later ones belong to.
+        // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
         match log {
             Some(log) => tracing::dispatcher::with_default(&log, simulate),
             None => simulate(),
@@ -252,7 +255,7 @@ async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passag
     Ended { setup, liveness }
 }
 
-/// Clients work and faults strike, until every client is done.
+/// Runs the clients and injects the faults until every client has finished.
 async fn safety(world: &Arc<World>) {
     let faults = faults::start(world);
     let machine = world.cluster.clients();
@@ -268,7 +271,7 @@ async fn safety(world: &Arc<World>) {
         })
         .collect();
     for client in clients {
-        // Nothing aborts a client, and one that panics ends the whole simulation.
+        // The result can be ignored: clients are never aborted, and a client's panic ends the whole simulation.
         let _ = client.await;
     }
     for fault in faults {
@@ -276,7 +279,7 @@ async fn safety(world: &Arc<World>) {
     }
 }
 
-/// What the run itself noticed, whatever the scenario expects.
+/// Returns the failure that the simulator detected itself, if any, regardless of the scenario's expectations.
 fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) -> Option<Verdict> {
     let ended = match ended {
         Ok(ended) => ended,
@@ -292,7 +295,8 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
     if let Some((member, stop, cause)) = record.stopped.first() {
         let sentence = format!("n{member} stopped by itself: {cause}");
         return Some(match stop {
-            // Nothing but time and power cuts has touched its disk, so the member has not kept what it promised to keep.
+            // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
+            // violation.
             StopReason::Store => objection(VerdictKind::Violation, DURABILITY, sentence),
             StopReason::Disk | StopReason::Other => {
                 objection(VerdictKind::Stuck, PROGRESS, sentence)
@@ -335,7 +339,7 @@ fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) ->
     None
 }
 
-/// The verdict on a cluster that did not serve although no fault was in force.
+/// Returns the verdict for a cluster that did not serve requests although no fault was active.
 fn no_progress(plan: &Plan, sentence: String) -> Verdict {
     let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
     if 2 * round_trip_ms > plan.cluster.election_ms {
@@ -350,7 +354,7 @@ fn no_progress(plan: &Plan, sentence: String) -> Verdict {
     }
 }
 
-/// The first answer that a step of the scenario does not expect.
+/// Returns a violation for the first response that contradicts the `expect` of its step.
 fn unmet(options: &Options, record: &Record) -> Option<Verdict> {
     match record.unmet.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
@@ -361,7 +365,8 @@ fn unmet(options: &Options, record: &Record) -> Option<Verdict> {
     }
 }
 
-/// A run that ended in a panic: no progress if the runtime itself gave up, a violation if the server or the harness broke.
+/// Returns the verdict for a run that panicked: stuck if the runtime hit its time limit or deadlocked, and a violation
+/// if the server or the harness panicked.
 fn panicked(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
@@ -384,7 +389,8 @@ fn panicked(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     }
 }
 
-/// What the scenario expects of a run to which nobody else objects.
+/// Checks the scenario's `[expect]` section, for a run without other failures. Returns a verdict if an expectation is
+/// not met.
 fn own_expectations(
     plan: &Plan,
     options: &Options,
@@ -420,7 +426,8 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
     }
 }
 
-/// The judge's verdict and figures, on a thread with room for its search. A judge that panics has not decided.
+/// Runs the checker on a thread with a stack large enough for its search. If the checker panics, the verdict is
+/// undecided.
 fn judged(history: &History, brief: bool) -> Judgement {
     let judge = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {

@@ -1,4 +1,5 @@
-//! Holds named windows of the server open, as the plan asks, and counts every passage: the coverage marks of a run.
+//! Injects the plan's delays at the server's delay windows, and counts how often each window is passed. The counts are
+//! reported as coverage points of the run.
 
 use crate::run::recorder::Recorder;
 use gatehouse::window::{Window, stretch};
@@ -9,23 +10,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// A passage that is held for longer is a fault in the history. Shorter ones fit into the two seconds that the judge allows a
-/// calm cluster (`sim/judge/src/checker/calm.rs`), so its time limits stay in force beside them.
+/// Longest delay that is not recorded as a fault in the history. Such a delay fits into the two seconds of slack that
+/// the checker allows a fault-free cluster (`sim/judge/src/checker/calm.rs`), so the checker's time limits still apply.
 const SHORT_MS_MAX: u64 = 1_000;
 
-/// Counts passages; clones share the count.
+/// Counts how often each delay window is passed, and tracks long delays. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct Passages(Arc<Mutex<Passed>>);
 
 #[derive(Default)]
 struct Passed {
     counts: [u64; Window::ALL.len()],
-    /// When the last of the long passages that stall a member is over.
+    /// Time at which the last long delay that stalls a member ends.
     held_until: Option<Instant>,
 }
 
 impl Passages {
-    /// Installs the plan's windows for the simulation that runs on this thread.
+    /// Installs the plan's delay windows in the simulation on the current thread.
     pub(crate) fn install(plan: &Plan, seed: u64, recorder: Recorder) -> Passages {
         let passages = Passages(Arc::default());
         let counted = passages.clone();
@@ -39,7 +40,8 @@ impl Passages {
             let Some(held) = held.iter().find(mine) else {
                 return Duration::ZERO;
             };
-            // Both draws are made for each passage, so that a passage more or less held does not shift the others.
+            // Always generate both random values, so that the decision for one pass does not shift the RNG for later
+            // passes.
             let (hold, ms) = (
                 rng.chance(held.chance),
                 rng.between(held.ms.low, held.ms.high),
@@ -47,7 +49,7 @@ impl Passages {
             let open = Duration::from_millis(if hold { ms } else { 0 });
             if hold && ms > SHORT_MS_MAX {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
-                // The other windows hold a single request, which the final check does not need.
+                // The remaining windows delay only a single request, which the liveness check need not wait for.
                 if matches!(window, Window::CommitToPublish | Window::SnapshotPartToNext) {
                     let mut passed = counted.passed();
                     passed.held_until = passed.held_until.max(Some(Instant::now() + open));
@@ -58,8 +60,8 @@ impl Passages {
         passages
     }
 
-    /// Holds no further passage, and waits for the long ones that stall a member: the time limits of the final check would not
-    /// apply beside them. Passages are still counted.
+    /// Stops injecting delays, then waits for the end of any long delay that stalls a member, since the time limits of
+    /// the liveness check assume that there is none. Passes through the windows are still counted.
     pub(crate) async fn heal(&self) {
         let counted = self.clone();
         stretch(Some(Box::new(move |window, _| {
@@ -84,7 +86,7 @@ impl Passages {
         self.passed().counts[at] += 1;
     }
 
-    /// What was counted so far.
+    /// Returns the number of passes so far for each delay window, keyed by window name.
     pub(crate) fn marks(&self) -> Marks {
         let counts = self.passed().counts;
         Window::ALL

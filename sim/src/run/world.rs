@@ -1,4 +1,4 @@
-//! What clients and faults of one run share: the plan, the servers, the record, the labels.
+//! State shared by the clients and faults of one run: the plan, the cluster, the recorder and the step labels.
 
 use crate::run::cluster::{Cluster, connect};
 use crate::run::credentials::{password, signed_tokens, tls};
@@ -12,32 +12,33 @@ use gatehouse_clients::site::Site;
 use gatehouse_judge::record::{AuthStatus, Op, Signed, What};
 use std::sync::Arc;
 
-/// One run.
+/// State shared by all clients and faults of one run.
 pub(crate) struct World {
-    /// Scenario or drawn plan.
+    /// Plan being run: a scenario or a generated plan.
     pub(crate) plan: Arc<Plan>,
-    /// Number that decides everything the plan leaves open.
+    /// Seed for every random choice that the plan leaves open.
     pub(crate) seed: u64,
-    /// Members, with what lies between them and the clients.
+    /// Simulated members and the network that connects them to each other and to the clients.
     pub(crate) cluster: Cluster,
-    /// Takes down what happens.
+    /// Recorder of the run's history.
     pub(crate) recorder: Recorder,
-    /// How steps wait for each other.
+    /// Progress of labelled steps, which other steps and faults can wait for.
     pub(crate) labels: Labels,
 }
 
 impl World {
-    /// A client called `name`, whose certificate names `user` where everybody speaks TLS.
+    /// Creates a client called `name`. If the cluster uses TLS, the client's certificate has `user` as its CN.
     pub(crate) fn caller(self: &Arc<Self>, name: impl Into<String>, user: Option<&str>) -> Caller {
         Caller::new(&self.site(), name, user)
     }
 
-    /// The run as its clients see it.
+    /// Returns this run as the [`Site`] trait object that clients use.
     pub(crate) fn site(self: &Arc<Self>) -> Arc<dyn Site> {
         Arc::clone(self) as Arc<dyn Site>
     }
 
-    /// The member that `members` means now. `turn` says which of a list is next, and moves on.
+    /// Resolves the selector `members` to one member number. For a list, `turn` is the round-robin position and is
+    /// incremented.
     pub(crate) fn choose(&self, members: &Members, turn: &mut usize, rng: &mut Rng) -> u64 {
         let size = self.cluster.size();
         match members {
@@ -53,7 +54,7 @@ impl World {
                 rng.pick(&any).copied().unwrap_or(1)
             }
             Members::Named(MemberName::Leader) => {
-                // Drawn even if it is not needed: whether there is a leader must not shift later draws.
+                // Always use the RNG, so that later random values do not depend on whether there is a leader.
                 let any = rng.between(1, size);
                 self.recorder.leader().unwrap_or(any)
             }
@@ -67,7 +68,7 @@ impl World {
         }
     }
 
-    /// Every member but the leader; the one member of a cluster of one.
+    /// Returns all eligible members except the leader. In a single-member cluster, returns that member.
     fn followers(&self) -> Vec<u64> {
         let leader = self.recorder.leader();
         let all = (1..=self.cluster.size()).filter(|member| self.is_there(*member));
@@ -75,8 +76,11 @@ impl World {
             .collect()
     }
 
-    /// Whether a machine is not known to be out of the game. Where nobody comes or goes, clients do not know. One that joins
-    /// before anybody has added it may wait for ever, and so would they.
+    /// Whether `member` may be chosen as the target of a call or fault.
+    ///
+    /// In a plan without spares every member is eligible, because clients cannot know which are down. Otherwise the
+    /// member must have been added to the cluster and must not be out of service. A spare that starts before it is
+    /// added may wait for ever, and so would its clients.
     fn is_there(&self, member: u64) -> bool {
         let cluster = &self.plan.cluster;
         let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();

@@ -1,10 +1,11 @@
-//! The lists of a plan, and how to leave out a stretch of one: what depends on it goes with it, so that a plan stays one.
+//! Removes ranges of elements from the lists in a plan. References to removed steps are removed too, so that the plan
+//! stays valid.
 
 use gatehouse_clients::plan::{Plan, Step};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// A list of a plan.
+/// A list in a plan from which the minimiser can remove elements.
 #[derive(Clone, Copy)]
 pub(super) enum Part {
     Faults,
@@ -14,7 +15,7 @@ pub(super) enum Part {
     Setup,
 }
 
-/// All of them, those first that make runs shorter.
+/// All sections of a plan, starting with those whose removal shortens a run most.
 pub(super) const PARTS: [Part; 5] = [
     Part::Clients,
     Part::Faults,
@@ -24,7 +25,7 @@ pub(super) const PARTS: [Part; 5] = [
 ];
 
 impl Part {
-    /// How long it is. Steps count across all clients.
+    /// Returns the number of elements in this section of `plan`. Steps are counted across all clients.
     pub(super) fn len(self, plan: &Plan) -> usize {
         match self {
             Part::Faults => plan.faults.len(),
@@ -35,7 +36,8 @@ impl Part {
         }
     }
 
-    /// One plan for each stretch of this size that is left out.
+    /// Splits this section into chunks of `size` elements, and returns one copy of `plan` per chunk with that chunk
+    /// removed.
     pub(super) fn without_each(self, plan: &Plan, size: usize) -> Vec<Plan> {
         let starts = (0..self.len(plan)).step_by(size.max(1));
         starts
@@ -74,7 +76,8 @@ fn leave_out<T>(list: &mut Vec<T>, gone: &Range<usize>) {
     });
 }
 
-/// Leaves out what refers to steps that are no more: nobody waits for them, and their tokens are nobody's.
+/// Removes references to labels that no longer exist: waits for such a label are cleared, and steps that use its token
+/// are removed.
 fn mend(plan: &mut Plan) {
     loop {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);
@@ -108,7 +111,7 @@ fn mend(plan: &mut Plan) {
             .iter()
             .filter(|step| step.when.label.is_some())
             .count();
-        // A step that went may have had a label as well.
+        // Repeat until no label disappears, because a step removed in this pass may have had a label too.
         if after == before {
             return;
         }

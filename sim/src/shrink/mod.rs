@@ -1,9 +1,11 @@
-//! Makes a failing plan smaller, for as long as a run of it still fails in the same way: the largest cuts first, then ever
-//! smaller ones, and what is left is made plainer. What a reader finds then is what the failure needs, and little else.
+//! Minimises a failing plan while preserving its failure.
 //!
-//! A cut shifts what the seed draws, so that a race may be missed by the same seed and still be there. Each smaller plan is
-//! therefore tried with a few seeds, first with one and later, when runs are short, with more; the plan keeps the one that
-//! fails.
+//! The minimiser removes large chunks first, then ever smaller ones, and then simplifies what is left. The result
+//! contains little more than the failure needs.
+//!
+//! Removing a part of the plan shifts the random values that a seed produces, so the same seed may miss a race that
+//! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
+//! The plan keeps the seed that fails.
 
 mod cuts;
 mod plainer;
@@ -20,24 +22,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use way::Way;
 
-/// Seeds with which a smaller plan is tried: first one, until that leads no further, then more.
+/// Number of seeds tried per candidate plan in each phase. The second phase starts when the first makes no more
+/// progress.
 const SEEDS: [u64; 2] = [1, 5];
 
-/// How long a plan is made smaller unless something else is asked for. Most need less.
+/// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
 
-/// What is left of a plan.
+/// Result of minimising a failing plan.
 pub struct Shrunk {
-    /// The plan, with the seed that fails and, if one was on, the planted bug.
+    /// Minimised plan, including the failing seed and the planted bug, if one was enabled.
     pub plan: Plan,
-    /// The run that shows it.
+    /// Failing run of the minimised plan.
     pub run: Run,
-    /// Runs that were made on the way.
+    /// Number of candidate runs made during minimisation.
     pub runs: u64,
 }
 
-/// Whether there is anything in a failing run that could be kept while the plan gets smaller. That it saw too little is no
-/// such thing: the smaller, the less.
+/// Whether `run` has a failure that minimisation can preserve: a violation, a stuck cluster or a failure of the checker
+/// itself. Insufficient coverage does not qualify, since a smaller plan only covers less.
 pub fn can_shrink(run: &Run) -> bool {
     match run.verdict.kind {
         VerdictKind::Violation | VerdictKind::Stuck => true,
@@ -46,15 +49,17 @@ pub fn can_shrink(run: &Run) -> bool {
     }
 }
 
-/// Tells whether `longest` has passed since now.
+/// Returns a closure that reports whether `limit` has elapsed since this call.
 pub fn after(longest: Duration) -> impl Fn() -> bool {
     let start = Instant::now();
     move || start.elapsed() >= longest
 }
 
-/// Makes `plan` smaller, of which `run` is a failing run, with `jobs` runs at a time, until `is_over` says that there is no
-/// more time. `None` if the failure does not come again in the end: plan and seed decide a run, so that this is
-/// nondeterminism, and no smaller plan could be trusted.
+/// Minimises `plan`, given its failing `run`. Executes `jobs` runs in parallel and stops early once `is_out_of_time`
+/// returns `true`.
+///
+/// Returns `None` if the final plan does not fail again. Plan and seed determine a run, so this indicates
+/// nondeterminism, and no minimised plan could be trusted.
 pub fn shrink(
     plan: &Plan,
     run: Run,
@@ -66,7 +71,7 @@ pub fn shrink(
     plan.bug = run.bug.map(ToOwned::to_owned);
     plan.shows = Vec::new();
     plan.seeds = vec![run.seed];
-    // It is for runs that are "ok".
+    // Drop the minimum counts, which apply only to passing runs.
     plan.expect = Expect {
         max_gap_ms: plan.expect.max_gap_ms,
         ..Expect::default()
@@ -89,27 +94,27 @@ pub fn shrink(
     let Shrinking {
         plan, run, runs, ..
     } = shrinking;
-    // The explanation is for the reader, and only this run has one.
+    // Run the final plan with the caller's options, because the brief candidate runs have no explanation.
     let run = run::run(&Arc::new(plan.clone()), run.seed, options);
     can_shrink(&run).then_some(Shrunk { plan, run, runs })
 }
 
 struct Shrinking<'s> {
-    /// The smallest plan so far.
+    /// Smallest failing plan found so far.
     plan: Plan,
-    /// A run of it, which fails.
+    /// Failing run of `plan`.
     run: Run,
-    /// In which way the first plan failed, and every smaller one does.
+    /// Signature of the original failure, which every smaller plan must reproduce.
     way: Way,
     options: Options,
     jobs: usize,
-    /// Asked after each run.
+    /// Returns `true` when the time limit is reached. Called after each run.
     is_over: &'s dyn Fn() -> bool,
     runs: u64,
 }
 
 impl Shrinking<'_> {
-    /// Spares the search for an order of the calls, unless it is what found the failure.
+    /// Switches to the faster check that skips the linearizability search, if that check still detects the failure.
     fn judge_briefly(&mut self) {
         let brief = Options {
             brief: true,
@@ -121,7 +126,7 @@ impl Shrinking<'_> {
         }
     }
 
-    /// Tries every kind of cut; false if none was possible.
+    /// Tries every removal and simplification. Returns `true` if the plan got smaller and there is time left.
     fn round(&mut self, seeds: u64) -> bool {
         let mut smaller = false;
         for part in cuts::PARTS {
@@ -137,11 +142,12 @@ impl Shrinking<'_> {
         smaller && !(self.is_over)()
     }
 
-    /// Takes one smaller plan after the other, each made of the last; false if there was none.
+    /// Repeatedly replaces the plan with the next failing plan that `candidates` derives from it. Returns whether the
+    /// plan was replaced.
     fn pass(&mut self, seeds: u64, smaller: impl Fn(&Plan) -> Vec<Plan>) -> bool {
         let mut from = 0;
         let mut any = false;
-        // What was cut out is gone: the next cut has moved to its place.
+        // Continue at the same index: after a removal, the next candidate has moved into that position.
         while !(self.is_over)()
             && let Some(at) = self.first_failing(&smaller(&self.plan), from, seeds)
         {
@@ -151,7 +157,7 @@ impl Shrinking<'_> {
         any
     }
 
-    /// Goes on with the first of `plans`, from number `from` on, that fails as well, and gives its number.
+    /// Adopts the first of `plans`, starting at index `from`, that reproduces the failure, and returns its index.
     fn first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
         let sound = plans.iter().enumerate().skip(from);
         let sound = sound.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
@@ -188,7 +194,7 @@ impl Shrinking<'_> {
         Some(*number)
     }
 
-    /// Whether a run fails in the way that is looked for.
+    /// Whether `run` has the same failure signature as the original run.
     fn is_same(&self, run: &Run) -> bool {
         Way::of(run) == self.way
     }

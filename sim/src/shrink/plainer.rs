@@ -1,15 +1,16 @@
-//! What can be said more plainly in a plan, one thing at a time: fewer members, shorter times, what is as always.
+//! Simplifications that the minimiser tries on a plan, one at a time: fewer members, shorter times and default
+//! settings.
 
 use gatehouse_clients::plan::{Client, Cluster, Fault, Network, Plan, Span, Step, Tokens};
 use gatehouse_judge::record::Op;
 
-/// Makes plainer plans of one, each in one way.
+/// Function that returns candidate plans, each of which differs from the given plan by one simplification.
 type Kind = fn(&Plan) -> Vec<Plan>;
 
-/// All ways.
+/// All simplifiers, in the order in which they are tried.
 pub(super) const KINDS: [Kind; 5] = [frame, all_times, clients, steps, faults];
 
-/// `plan` after each of `changes`.
+/// Returns one copy of `plan` per element of `changes`, with only that change applied.
 fn changed(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
     let change = |change: &&dyn Fn(&mut Plan)| {
         let mut plan = plan.clone();
@@ -56,7 +57,7 @@ fn frame(plan: &Plan) -> Vec<Plan> {
     )
 }
 
-/// Half the time for everything.
+/// Returns a copy of `plan` with all step delays and fault start times halved.
 fn all_times(plan: &Plan) -> Vec<Plan> {
     let halve_all = |plan: &mut Plan| {
         for client in &mut plan.clients {
@@ -120,7 +121,7 @@ fn steps(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-/// The same call without one of the things that it asks besides.
+/// Returns simpler variants of `op`: a put or get without its options, or parts of a transaction.
 fn plainer_ops(op: &Op) -> Vec<Op> {
     match op {
         Op::Put { key, value, .. } => vec![Op::Put {

@@ -1,10 +1,10 @@
-//! A failing plan comes out smaller, and fails in the same way.
+//! Tests that minimisation makes a failing plan smaller and preserves its failure.
 
 use super::*;
 use gatehouse::planted::Bug;
 use std::cell::Cell;
 
-/// One call is refused for lack of a right, among much that has nothing to do with it.
+/// Plan in which one nested transaction must be denied for lack of permission, among many unrelated steps.
 const PLAN: &str = r#"
 version = 1
 name = "small"
@@ -68,7 +68,7 @@ fn what_has_nothing_to_do_with_the_failure_goes() {
         .collect();
     assert_eq!(steps.len(), 2, "a login and a transaction: {steps:#?}");
     assert!(plan.faults.is_empty());
-    // The plan says it all: read again, it makes the same run.
+    // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
     let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();
     assert_eq!(again, plan);
     let again = crate::run::run(&Arc::new(again), run.seed, &Options::default());
@@ -106,7 +106,8 @@ fn a_failure_that_does_not_come_again_gives_no_plan() {
     assert!(shrink(&plan, run, &options, 1, &|| true).is_none());
 }
 
-/// A role is deleted, and members still let its holder write and delete: two failures of one property.
+/// With the planted bug, a user can still write and delete after the user's role is deleted. These are two different
+/// failures of the same property.
 #[test]
 fn a_failure_does_not_become_another_of_the_same_property() {
     let text = r#"

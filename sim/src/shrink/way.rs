@@ -1,11 +1,12 @@
-//! In which way a run fails, which is what its plan must keep while it gets smaller. Another failure of the same property may be
-//! shown by fewer calls, and is another bug as often as not.
+//! The signature of a failure, which a plan must preserve while it is minimised. Comparing only the property is not
+//! enough: a shorter failure of the same property is often a different bug.
 
 use crate::run::Run;
 use gatehouse_judge::record::{Outcome, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
 
+/// Identifies a failure by its verdict kind, its property and the call or message that the verdict is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Way {
     kind: VerdictKind,
@@ -15,9 +16,9 @@ pub(super) struct Way {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Blamed {
-    /// A call of this kind, and the text with which it was refused, if it was.
+    /// The operation name of the first call in the verdict, and the call's error message if it was rejected.
     Call(&'static str, Option<String>),
-    /// None: the beginning of the sentence, without its numbers.
+    /// The start of the verdict's message, without digits. Used when the verdict names no call.
     Nobody(String),
 }
 
@@ -33,7 +34,8 @@ impl Way {
     }
 }
 
-/// What became of a call.
+/// Returns the operation name and error message of the call with this number, or `None` if the history has no such
+/// call.
 fn blamed(run: &Run, number: u64) -> Option<Blamed> {
     let (mut kind, mut refusal) = (None, None);
     for event in &run.history.events {
@@ -49,7 +51,7 @@ fn blamed(run: &Run, number: u64) -> Option<Blamed> {
     Some(Blamed::Call(kind?, refusal))
 }
 
-/// What a sentence says before it goes into details.
+/// Returns the text before the first colon or semicolon of `sentence`, with all digits removed.
 fn beginning(sentence: &str) -> String {
     let words = sentence.split([':', ';']).next().unwrap_or_default();
     words.chars().filter(|c| !c.is_ascii_digit()).collect()

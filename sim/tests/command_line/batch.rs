@@ -1,4 +1,4 @@
-//! The files for batch systems in `docs/batch/`, run as those systems run them, and their results summed up.
+//! Runs the job files in `docs/batch/` the way their batch systems would, and checks the combined report.
 
 use super::{simulate, stderr, stdout};
 use std::fs;
@@ -8,10 +8,11 @@ use std::process::Command;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/batch");
 
-/// How many shares there are in these tests.
+/// Number of shards into which these tests split the seeds.
 const SHARES: usize = 2;
 
-/// Runs `script` with `shell` once for each share, with what `task` says of it, and sums the results up.
+/// Runs `script` with `shell` once per shard, with the environment variables that `shard_env` returns for that shard.
+/// Then asserts that the combined report covers all seeds.
 fn check(shell: &str, script: &str, task: impl Fn(usize) -> Vec<(&'static str, String)>) {
     let scratch = tempfile::tempdir().unwrap();
     let programs = scratch.path().join("bin");
@@ -31,7 +32,7 @@ fn check(shell: &str, script: &str, task: impl Fn(usize) -> Vec<(&'static str, S
             .envs(task(share))
             .output()
             .unwrap();
-        // So few seeds do not see everything.
+        // Exit code 5 (incomplete coverage) is expected with so few seeds.
         let code = output.status.code();
         assert!(matches!(code, Some(0 | 5)), "{code:?}: {}", stderr(&output));
     }
@@ -65,7 +66,7 @@ fn a_kubernetes_job_shares_the_seeds() {
             ("SHARES", SHARES.to_string()),
         ]
     });
-    // As many shares as pods.
+    // The number of shards must equal the number of pods.
     for line in ["completions: 8", "name: SHARES, value: \"8\""] {
         assert!(job.contains(line), "{line}");
     }

@@ -1,4 +1,4 @@
-//! Drawn plans on the command line: run, replayed, gone on with, made smaller, summed up.
+//! Command-line tests for generated plans: running, replaying, resuming, minimising and reporting.
 
 use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
 use std::path::Path;
@@ -45,7 +45,7 @@ fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// What `docs/v2.md` says that can happen in etcd, as the judge calls it.
+/// The checker's descriptions of the v2 API anomalies that `docs/v2.md` lists as possible in etcd.
 const OVER_V2: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
@@ -107,7 +107,7 @@ fn what_no_plan_can_be_drawn_from_is_exit_2() {
     }
 }
 
-/// Many drawn plans show it.
+/// Arguments that select JSON output and a planted bug that many generated plans detect.
 const BUG: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
 
 #[test]
@@ -122,7 +122,7 @@ fn a_session_that_was_broken_off_goes_on() {
     let text = std::fs::read_to_string(&results).unwrap();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     assert_eq!(lines.len(), 4);
-    // The third was being written.
+    // Simulate a crash while the third result was being written.
     let broken = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
     std::fs::write(&results, broken).unwrap();
     let rest = json_lines(&fuzz("1..4", &["--resume"]));
@@ -150,7 +150,7 @@ fn a_session_that_was_broken_off_goes_on() {
     std::fs::write(&results, text.replace(lines[0], &format!("{first}\n"))).unwrap();
     refused("1..4", "has the results of commit abc1234, and this is");
     std::fs::write(&results, text).unwrap();
-    // The session as a whole: no find, but four seeds have not seen everything.
+    // The report on the whole session has no failure, but four seeds do not reach every coverage point.
     let sum = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
     assert_eq!(sum.status.code(), Some(5), "{}", stderr(&sum));
     assert!(

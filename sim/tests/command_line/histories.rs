@@ -1,10 +1,11 @@
-//! Histories of other systems on the command line: what they are taken for, and what becomes of many at once.
+//! Command-line tests for history files, including those of other systems: detection of the model, and checking many
+//! files at once.
 
 use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
 use std::io::Write as _;
 use std::process::Stdio;
 
-/// The judge's own examples, of which half are right.
+/// Directory of the checker's example histories, half of which are correct.
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]
@@ -55,7 +56,7 @@ fn files_and_folders_are_judged_together_and_the_worst_decides() {
     let history = history.to_str().unwrap();
     let arguments = ["check", "--model", "kv", history];
     is_refused(report.path(), &arguments, "judged without --model");
-    // What cannot be read is named, and keeps nobody from judging the rest.
+    // An unreadable file is reported, and the remaining files are still checked.
     let broken = report.path().join("broken.edn");
     std::fs::write(&broken, "{:process 0\n :type}").unwrap();
     let right = format!("{EXAMPLES}/late-write.edn");
@@ -125,7 +126,7 @@ fn a_history_that_got_stuck_is_told_from_one_that_ended() {
         if code != 0 {
             continue;
         }
-        // The same as an older program would have written it.
+        // Rewrite the history without its final `over` event, as an older release would have written it.
         let text = std::fs::read_to_string(&history).unwrap();
         let mut lines: Vec<&str> = text.lines().collect();
         let (end, over) = (lines.pop().unwrap(), lines.pop().unwrap());

@@ -1,4 +1,5 @@
-//! The command line as scripts use it: exit codes, JSON fields, messages for bad input.
+//! Tests of the command-line interface that scripts rely on: exit codes, JSON fields and error messages for invalid
+//! input.
 
 #![expect(
     clippy::unwrap_used,
@@ -12,7 +13,8 @@ mod histories;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The program in the source tree's root, with its histories in `report` if the command keeps any.
+/// Builds a `gatehouse-sim` command that runs in the repository root. Subcommands that save histories write them to
+/// `report`.
 fn command(report: &Path, arguments: &[&str]) -> Command {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));
@@ -124,7 +126,7 @@ fn a_planted_bug_is_found_with_exit_0_and_a_violation() {
     assert_eq!(line["verdict"], "violation");
     assert_eq!(line["property"], "P6");
     assert_eq!(line["bug"], bug);
-    // The history names its bug, so finding it is as expected there, too.
+    // The history names its planted bug, so `check` also treats the violation as expected.
     let judged = simulate(report.path(), &["check", line["history"].as_str().unwrap()]);
     assert_eq!(judged.status.code(), Some(0));
     assert!(String::from_utf8_lossy(&judged.stdout).contains("violation P6"));
@@ -437,9 +439,9 @@ fn a_reader_that_leaves_is_told_nothing_but_it_is_no_success() {
         .unwrap()
         .read_to_string(&mut talk)
         .unwrap();
-    // What it did not hear may have been a violation.
+    // The unread output may have contained a violation, so the exit code must not be 0.
     assert_eq!(child.wait().unwrap().code(), Some(2));
-    // Nothing but what was going to be done.
+    // The only line on stderr is the announcement of the planned runs.
     assert!(
         talk.starts_with("4 runs, ") && talk.lines().count() == 1,
         "{talk}"
@@ -478,7 +480,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     ] {
         for name in ["check", "run", "replay", "twice"] {
             if (name, path) == ("check", "scenarios") {
-                continue; // It takes directories.
+                continue; // `check` accepts directories.
             }
             let output = simulate(report.path(), &[name, path]);
             assert_eq!(output.status.code(), Some(2), "{name} {path}");
@@ -486,7 +488,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
             assert_eq!(stderr(&output), said, "{name} {path}");
         }
     }
-    // What the shell has opened is read, whatever it is.
+    // `/dev/stdin` is accepted even if it is a pipe.
     let mut child = command(report.path(), &["run", "/dev/stdin"])
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::null())
@@ -498,7 +500,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Every command with what makes it say something, as short as it can be.
+/// Short argument lists for the commands, each of which produces output on stdout.
 const EACH: [&[&str]; 7] = [
     &["run", SINGLE, "--seed", "1"],
     &["replay", SINGLE, "--seed", "1"],

@@ -1,4 +1,4 @@
-//! Calls counted where they are answered: from the first look at the message to the code with which they end.
+//! Metrics for gRPC calls. A call is tracked from the arrival of its request to its final status code.
 
 use crate::api::service::Api;
 use crate::metrics::{Handling, Method};
@@ -8,22 +8,23 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::{Request, Response, Status};
 
-/// What a stream answers.
+/// Boxed stream of the responses of a server-streaming RPC.
 pub(super) type Answers<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
 
-/// A call has come in.
+/// Records the start of a call in the metrics.
 pub(super) fn begun<M>(api: &Api, method: Method, request: &Request<M>) -> Handling {
     let limit = grpc_timeout(request.metadata().as_ref());
     api.calls().begin(method, limit)
 }
 
-/// It has been answered.
+/// Records the final status code of a unary call and passes its result through.
 pub(super) fn ended<R>(mut handling: Handling, answer: Result<R, Status>) -> Result<R, Status> {
     handling.end(code(answer.as_ref().err()));
     answer
 }
 
-/// It is answered by a stream, with which it ends.
+/// Wraps a response stream so that the call's status code is recorded when the stream ends. If the stream failed to
+/// open, the code is recorded immediately.
 pub(super) fn followed<R: 'static>(
     mut handling: Handling,
     opened: Result<Response<Answers<R>>, Status>,

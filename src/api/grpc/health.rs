@@ -1,5 +1,5 @@
-//! gRPC's own question after a server's health (`grpc.health.v1.Health`), which load balancers and probes ask without a credential. It
-//! tells whether calls are served at all; `/readyz` says how well.
+//! The standard gRPC health service (`grpc.health.v1.Health`), which load balancers and probes call without
+//! credentials. It only reports whether the member serves calls at all. `/readyz` has the detailed checks.
 
 use super::handled::{Answers, begun, ended, followed};
 use super::lasting::lasting;
@@ -14,7 +14,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, SERVICE_NAME};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// The name that stands for all services together; no other is known, as in etcd.
+/// Service name that means the server as a whole. As in etcd, it is the only known name.
 const WHOLE_SERVER: &str = "";
 
 const CHECK: Method = Method::of(SERVICE_NAME, "Check");
@@ -53,7 +53,7 @@ impl Health for HealthService {
                 }
             }))
         } else {
-            // It might become known, as far as the protocol goes.
+            // The protocol keeps the stream open, because an unknown service may become known later.
             let unknown = Ok(health(ServingStatus::ServiceUnknown));
             Box::pin(once(ready(unknown)).chain(stream::pending()))
         };

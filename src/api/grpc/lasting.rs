@@ -1,4 +1,4 @@
-//! Streams without an end of their own.
+//! Interruption of long-lived response streams on shutdown or loss of the leader.
 
 use super::handled::Answers;
 use super::status::status;
@@ -6,8 +6,8 @@ use crate::api::service::Api;
 use futures_util::stream::{StreamExt as _, try_unfold};
 use std::sync::Arc;
 
-/// The answers of a stream that lasts until its client leaves. It ends early when the member is about to stop, or if its client
-/// `needs_leader` and the member has lost its own for good.
+/// Wraps a long-lived response stream so that it ends with an error when the member shuts down. If `needs_leader` is
+/// set, the stream also ends once the member has had no leader for several election timeouts.
 pub(super) fn lasting<R: Send + 'static>(
     api: &Arc<Api>,
     needs_leader: bool,

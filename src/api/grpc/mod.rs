@@ -1,5 +1,5 @@
-//! The shell for gRPC: metadata becomes a [`Call`], the service answers, its error becomes a status. What a call does is
-//! written in `service`.
+//! The gRPC transport layer. It turns request metadata into a [`Call`], invokes the service and converts errors to a
+//! gRPC status. The RPCs themselves are implemented in `service`.
 
 mod handled;
 mod health;
@@ -26,16 +26,18 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
-/// What a message may take on the wire beyond `max_request_bytes`, which bounds the log entry made of it: etcd's figure.
+/// Number of bytes by which a gRPC message may exceed `max_request_bytes`, which limits the resulting log entry. The
+/// value is etcd's.
 const WIRE_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// Where a client may put its token, in this order: etcd's clients, then HTTP's.
+/// Metadata keys that may hold the auth token, in order of precedence. etcd's clients use the first, HTTP clients the
+/// second.
 const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
-/// What a client sends along as `true` that wants nothing from a member without a leader.
+/// Metadata key that a client sets to `true` to have its calls rejected by a member that has no leader.
 const LEADER_KEY: &str = "hasleader";
 
-/// The services of one member, with the client's own deadline (`grpc-timeout`) around each call.
+/// Builds the router for a member's gRPC services. Each call is subject to the client's deadline (`grpc-timeout`).
 pub(super) fn router(api: Arc<Api>) -> axum::Router {
     let message_bytes_max = api.request_bytes_max().saturating_add(WIRE_OVERHEAD_BYTES);
     let kv = pb::kv_server::KvServer::new(KvService(Arc::clone(&api)));
@@ -61,11 +63,11 @@ pub(super) fn router(api: Arc<Api>) -> axum::Router {
         .layer(axum::middleware::from_fn(deadline))
 }
 
-/// What a request says about who sends it.
+/// Extracts the request id, the credentials and the require-leader flag from a request.
 fn presented<M>(request: &Request<M>) -> Presented {
     let metadata = request.metadata();
     let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
-    // Presence decides which key counts, so a value that is no text is a bad token, not a missing one.
+    // The first key that is present is used, so a non-text value counts as an invalid token, not as a missing one.
     let token = TOKEN_KEYS
         .into_iter()
         .find(|key| metadata.contains_key(*key))
@@ -81,7 +83,7 @@ fn presented<M>(request: &Request<M>) -> Presented {
     }
 }
 
-/// Ends a call.
+/// Logs the outcome of a call and converts its error to a gRPC status.
 fn finish<R>(api: &Api, call: &Call, answer: Result<R, ApiError>) -> Result<R, Status> {
     api.finish(call, answer).map_err(refusal)
 }
@@ -90,7 +92,7 @@ fn refusal(failure: Failure) -> Status {
     status::status(&failure.error, &failure.request_id)
 }
 
-/// Begins a stream that lasts.
+/// Starts a streaming call and checks that this member can serve it.
 async fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call, Status> {
     let call = api.begin(rpc, presented);
     match api.admit(&call).await {
@@ -99,15 +101,15 @@ async fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call
     }
 }
 
-/// A call of a service, by its place among the metrics.
+/// Resolves a service and RPC name to its `Method` in the call metrics, at compile time.
 macro_rules! method {
     ($pb:ident::$server:ident, $rpc:literal) => {
         const { Method::of($pb::$server::SERVICE_NAME, $rpc) }
     };
 }
 
-/// A service whose calls take one message and give one; each is the service's function of the same name. Streaming
-/// calls follow as they are.
+/// Implements a gRPC service whose unary RPCs each delegate to the `Api` method of the same name. Streaming RPCs are
+/// written out in the optional second block.
 macro_rules! unary_service {
     ($service:ident, $pb:ident::$server:ident::$protocol:ident { $($call:ident $rpc:literal ($request:ident) $response:ident;)* } $({ $($other:item)* })?) => {
         #[doc = concat!("Answers etcd's calls of `", stringify!($protocol), "`.")]
@@ -120,7 +122,7 @@ macro_rules! unary_service {
                 &self,
                 request: Request<$pb::$request>,
             ) -> Result<Response<$pb::$response>, Status> {
-                // Whoever adds a call says in the table who may make it.
+                // Fails to compile unless the `Gate` table defines who may call this RPC.
                 const _: Gate = Gate::of($rpc);
                 let handling = begun(&self.0, method!($pb::$server, $rpc), &request);
                 let call = self.0.begin($rpc, presented(&request));
@@ -167,7 +169,7 @@ unary_service!(KvService, pb::kv_server::Kv {
     }
 });
 
-/// Answers etcd's one call of `Watch`.
+/// gRPC implementation of etcd's service `Watch`.
 #[derive(Clone)]
 struct WatchService(Arc<Api>);
 
@@ -189,7 +191,7 @@ impl pb::watch_server::Watch for WatchService {
                 };
                 match messages.message().await {
                     Ok(Some(message)) => Some((Some(message), Some(messages))),
-                    // Who has nothing more to ask still listens.
+                    // The client has half-closed the stream but still receives responses.
                     Ok(None) => Some((None, None)),
                     Err(_) => None,
                 }
@@ -207,7 +209,7 @@ impl pb::watch_server::Watch for WatchService {
     }
 }
 
-/// Why a watch ended stands in the answer, in the words in which Go prints a status.
+/// Converts a watch response to its wire form. The cancel reason is formatted the way Go prints a gRPC status.
 fn spelled(answer: Answer) -> pb::WatchResponse {
     let mut message = answer.message;
     message.cancel_reason = match answer.reason {

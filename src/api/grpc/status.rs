@@ -1,6 +1,7 @@
-//! What clients see of an error: the only file that names a gRPC code. Etcd's clients recognise errors by their text, so
-//! texts are part of the protocol (etcd's `api/v3rpc/rpctypes/error.go`; those without an entry there leave as Unknown,
-//! with the bare text).
+//! Maps errors to gRPC statuses. This is the only file that names gRPC codes.
+//!
+//! etcd's clients recognise errors by their text, so the texts are part of the protocol (see etcd's
+//! `api/v3rpc/rpctypes/error.go`). Errors without an entry there are sent with code `Unknown` and their bare text.
 
 use crate::api::service::error::{ApiError, QueueError, RequestError};
 use crate::credential::passwords::PasswordError;
@@ -9,11 +10,11 @@ use crate::state::ApplyError;
 use http::StatusCode;
 use tonic::{Code, Status};
 
-/// A refusal: its code and its text.
+/// The gRPC code and message that a client receives for an error.
 type Refusal = (Code, &'static str);
 
-/// The answer to a failed call. Of our own faults the client learns nothing but `request_id`, under which the log holds
-/// the cause.
+/// Returns the gRPC status for a failed call. For an internal error, the client only gets `request_id`, under which the
+/// cause is logged.
 pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     match refusal(error) {
         Some((code, text)) => Status::new(code, text),
@@ -24,12 +25,12 @@ pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     }
 }
 
-/// The answer of gRPC's health service about a service that there is not.
+/// Returns the status with which the gRPC health service rejects an unknown service name.
 pub(super) fn unknown_service() -> Status {
     Status::new(Code::NotFound, "unknown service")
 }
 
-/// What a refusal is in HTTP.
+/// Returns the HTTP status code that corresponds to a gRPC status.
 pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
     match status.code() {
         Code::Ok => StatusCode::OK,
@@ -49,7 +50,7 @@ pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
     }
 }
 
-/// The refusal that an error stands for, `None` for a fault of ours.
+/// Returns the gRPC code and message for an error, or `None` for an internal error.
 fn refusal(error: &ApiError) -> Option<Refusal> {
     match error {
         ApiError::Request(error) => Some(request(*error)),
@@ -72,7 +73,7 @@ fn refusal(error: &ApiError) -> Option<Refusal> {
             "auth: token signing attempted with verify-only key",
         )),
         ApiError::Password(PasswordError::TooManyRequests) => Some(TOO_MANY_REQUESTS),
-        // Retried by etcd's clients, and true: nothing was decided in the time there was.
+        // etcd's clients retry on this error. It is also accurate: the login was not decided in the time available.
         ApiError::LoginContended | ApiError::Password(PasswordError::Timeout) => {
             Some((Code::Unavailable, "etcdserver: request timed out"))
         }
@@ -80,7 +81,8 @@ fn refusal(error: &ApiError) -> Option<Refusal> {
     }
 }
 
-/// Etcd has a code for it and does not use it: its error table names the client-side error here.
+/// Code and text for an overloaded member. etcd defines a specific code for this error but sends `Unknown`, because its
+/// error table lists the client-side error instead.
 const TOO_MANY_REQUESTS: Refusal = (Code::Unknown, "etcdserver: too many requests");
 
 fn request(error: RequestError) -> Refusal {
@@ -120,7 +122,7 @@ fn request(error: RequestError) -> Refusal {
     (Code::InvalidArgument, text)
 }
 
-/// Etcd has texts for these, and no codes.
+/// Maps lock and election errors. etcd defines texts for them but no gRPC codes.
 fn queue(error: QueueError) -> Refusal {
     let text = match error {
         QueueError::SessionExpired => "mutex: session is expired",
@@ -163,7 +165,7 @@ fn node(error: &NodeError) -> Refusal {
     }
 }
 
-/// Refusals of changes of the members.
+/// Maps the errors of membership changes.
 fn members(error: &ApplyError) -> Refusal {
     let text = match error {
         ApplyError::MemberNotFound => return (Code::NotFound, "etcdserver: member not found"),
@@ -176,7 +178,7 @@ fn members(error: &ApplyError) -> Refusal {
     (Code::FailedPrecondition, text)
 }
 
-/// What alarms stop.
+/// Maps the errors of requests that an active alarm blocks.
 fn alarm(error: &ApplyError) -> Refusal {
     match error {
         ApplyError::NoSpace => (
@@ -227,8 +229,8 @@ fn refused(error: &ApplyError) -> Refusal {
             FailedPrecondition,
             "etcdserver: authentication is not enabled",
         ),
-        // Etcd has no such limit. This is its text for a server that has enough to do, with the code that its error table
-        // has for it, which tells a definite refusal from a lost answer.
+        // etcd has no token limit. This is etcd's text for an overloaded server, with the code from its error table.
+        // That code lets a client distinguish a definite rejection from an unknown outcome.
         ApplyError::TooManyTokens => (ResourceExhausted, "etcdserver: too many requests"),
         ApplyError::InvalidAuthMgmt => (InvalidArgument, "etcdserver: invalid auth management"),
         ApplyError::PermissionNotGiven => (InvalidArgument, "etcdserver: permission not given"),
@@ -267,7 +269,8 @@ mod tests {
     use super::*;
     use crate::state::{KvRevision, ValueError};
 
-    /// Every refusal with its code number and text. A new variant must be added to the match above, and here.
+    /// Expected code and text of each client-visible error. Add a new error variant both to the mapping functions and
+    /// here.
     const GOLDEN: &str = "
 Request(EmptyKey) → 3 etcdserver: key is not provided
 Request(ValueProvided) → 3 etcdserver: value is provided

@@ -1,14 +1,14 @@
-//! Answers over HTTP.
+//! Helpers that build HTTP responses.
 
 use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, header};
 
-/// A text for people, which no browser takes for anything else.
+/// Builds a plain-text response, with content sniffing by browsers disabled.
 pub(super) fn plain(status: StatusCode, text: impl Into<String>) -> Response {
     answer(status, "text/plain; charset=utf-8", text.into())
 }
 
-/// Prometheus' text format.
+/// Builds a response in the Prometheus text format.
 pub(super) fn metrics(text: String) -> Response {
     answer(
         StatusCode::OK,
@@ -17,12 +17,12 @@ pub(super) fn metrics(text: String) -> Response {
     )
 }
 
-/// What has no answer.
+/// Builds a 404 response.
 pub(super) fn unknown() -> Response {
     plain(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
-/// JSON for programs.
+/// Builds a JSON response.
 pub(super) fn json(status: StatusCode, value: &serde_json::Value) -> Response {
     answer(status, "application/json", value.to_string())
 }

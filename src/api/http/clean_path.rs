@@ -1,5 +1,5 @@
-//! Paths with dots and doubled slashes are names of nothing. As by etcd, whoever asks for one is told the path that it comes to, and has
-//! to ask for that: whatever is checked is checked for one name.
+//! Redirects paths that contain dot segments or repeated slashes to their canonical form, as etcd does. The client has
+//! to repeat the request, so handlers and permission checks only ever see one spelling of a path.
 
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -7,7 +7,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, Uri, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-/// What is written into a path otherwise than it is, as in Go.
+/// Characters that are percent-encoded in a path. The set is the same as in Go.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -34,7 +34,7 @@ pub(super) async fn redirect(request: Request, next: Next) -> Response {
     }
 }
 
-/// Where the client has to ask instead.
+/// Returns the redirect target for `uri`, or `None` if its path is already canonical.
 fn clean(uri: &Uri) -> Option<String> {
     let path = uri.path();
     if !path.contains("//") && !path.contains("/.") && !path.contains('%') {

@@ -1,5 +1,6 @@
-//! Who may ask from a browser. A page of anybody's can make a browser send requests to a member that only the browser reaches: what
-//! the page may read of the answers, and under which names of its own it finds the member, are two rules.
+//! Protection against requests from web pages. Any page can make a browser send requests to a member that only the
+//! browser can reach. Two rules limit this: which origins may read responses (CORS), and which host names may be used
+//! to reach the member.
 
 use super::answer::plain;
 use axum::extract::{Request, State};
@@ -8,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use std::sync::Arc;
 
-/// What pages may send, if they may ask at all.
+/// CORS headers that list the methods and request headers an allowed origin may use.
 const ALLOWED: [(HeaderName, &str); 2] = [
     (
         header::ACCESS_CONTROL_ALLOW_METHODS,
@@ -20,18 +21,20 @@ const ALLOWED: [(HeaderName, &str); 2] = [
     ),
 ];
 
-/// What browsers may do. An empty list, and one with `*`, have everything.
+/// Allow lists for requests from browsers. A list that is empty or contains `*` allows everything.
 pub(crate) struct BrowserRules {
-    /// Whose pages may read answers.
+    /// Origins whose pages may read responses (`--cors`).
     pub(crate) origins: Vec<String>,
-    /// Names under which the member may be asked without TLS.
+    /// Host names that requests without TLS may use (`--host-whitelist`).
     pub(crate) hosts: Vec<String>,
 }
 
-/// Rules, and whether connections are secured: a name that leads elsewhere than its certificate says is noticed there.
+/// State of the browser middleware: the rules, and whether the listener uses TLS. With TLS, the host check is skipped,
+/// because the client detects a name that does not match the certificate.
 pub(super) type Guard = (Arc<BrowserRules>, bool);
 
-/// Lets a request pass that keeps them.
+/// Middleware that rejects requests which violate the host or origin rules, and adds CORS headers to responses for
+/// allowed origins.
 pub(super) async fn guard(
     State((rules, secure)): State<Guard>,
     request: Request,
@@ -62,21 +65,22 @@ pub(super) async fn guard(
     answer
 }
 
-/// Whether a browser would let a page read the answer whatever it says of pages, which is so for WebSockets.
+/// Whether the request opens a WebSocket. Browsers do not apply CORS to WebSockets, so the server must check the origin
+/// itself.
 fn is_socket(headers: &HeaderMap) -> bool {
     headers.contains_key(header::SEC_WEBSOCKET_KEY)
 }
 
-/// Whether a list has it.
+/// Whether an allow list permits a value. A list that is empty or contains `*` permits everything.
 fn takes(list: &[String], what: &str) -> bool {
     list.is_empty() || list.iter().any(|listed| listed == "*" || listed == what)
 }
 
-/// The name under which the member is asked, without a port.
+/// Returns the host name that the request was sent to, without the port.
 fn host(request: &Request) -> &str {
     let named = request.headers().get(header::HOST);
     let named = named.and_then(|host| host.to_str().ok());
-    // HTTP/2 has it elsewhere.
+    // HTTP/2 carries the host in the URI's authority instead of a header.
     let named = named.or_else(|| Some(request.uri().authority()?.as_str()));
     let named = named.unwrap_or_default();
     match named.rsplit_once(':') {

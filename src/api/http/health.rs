@@ -1,4 +1,4 @@
-//! `/health` for whoever has asked etcd since long ago, and `/livez` and `/readyz` with their checks by name.
+//! HTTP health endpoints: etcd's legacy `/health`, and `/livez` and `/readyz` with their named checks.
 
 use super::answer::{json, plain, unknown};
 use crate::api::service::Api;
@@ -22,7 +22,7 @@ pub(super) fn routes() -> Router<Arc<Api>> {
         .route("/readyz/{check}", any(one_of_ready))
 }
 
-/// What stands behind the question mark.
+/// Raw query string of a request URL.
 struct Query(String);
 
 impl Query {
@@ -97,7 +97,8 @@ async fn one(api: &Api, probe: Probe, name: &str, query: &Query) -> Response {
     }
 }
 
-/// Looks at all that is asked for, or at one of them, so that the answer names everything that is wrong.
+/// Runs all checks of `probe`, or just `only`. It continues after a failure, so that the response lists every failed
+/// check.
 async fn report(api: &Api, probe: Probe, only: Option<Check>, query: &Query) -> Response {
     let (mut lines, mut status) = (String::new(), StatusCode::OK);
     let checks = probe.checks().iter().copied();

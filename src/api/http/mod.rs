@@ -1,4 +1,4 @@
-//! What is asked over HTTP by programs that speak no gRPC.
+//! Plain HTTP endpoints for clients that do not use gRPC: health checks, metrics, the JSON gateway and the v2 API.
 
 mod answer;
 mod clean_path;
@@ -21,8 +21,8 @@ use http::{HeaderValue, Method, StatusCode, header};
 use std::sync::Arc;
 use tower::ServiceExt as _;
 
-/// What every client may ask; `services` are those of gRPC, if they are to be called as JSON too, and `v2` says who decides over
-/// etcd's v2 API, if that is answered.
+/// Builds the HTTP router for client listeners. If `services` is given, those gRPC services are also exposed through
+/// the JSON gateway. If `v2` is given, etcd's v2 API is served with that authorisation mode.
 pub(super) fn router(api: Arc<Api>, services: Option<Router>, v2: Option<V2Auth>) -> Router {
     let questions = questions().with_state(Arc::clone(&api));
     let v2 = v2.map(|auth| v2::routes(Arc::clone(&api), auth));
@@ -32,12 +32,12 @@ pub(super) fn router(api: Arc<Api>, services: Option<Router>, v2: Option<V2Auth>
     answered.layer(from_fn(clean_path::redirect))
 }
 
-/// Keeps out whom `rules` do not let in.
+/// Adds middleware that enforces the host and CORS `rules`.
 pub(super) fn guarded(router: Router, rules: Arc<BrowserRules>, secure: bool) -> Router {
     router.layer(from_fn_with_state((rules, secure), guard::guard))
 }
 
-/// What is asked about the member itself, by those who watch over it.
+/// Builds the router for listeners that serve only metrics and health checks.
 pub(super) fn observation(api: Arc<Api>) -> Router {
     about_the_member()
         .layer(from_fn(get_only))
@@ -59,7 +59,7 @@ async fn metrics(State(api): State<Arc<Api>>) -> Response {
     answer::metrics(api.metrics())
 }
 
-/// Programs choose what they ask by etcd's numbers.
+/// Handles `/version`. It includes etcd version numbers, because clients use them to choose which API to call.
 async fn version(State(api): State<Arc<Api>>) -> Response {
     let (server, cluster) = (api.version(), api.cluster_version());
     let versions = serde_json::json!({
@@ -72,7 +72,7 @@ async fn version(State(api): State<Arc<Api>>) -> Response {
     json(StatusCode::OK, &versions)
 }
 
-/// Whatever has no answer. gRPC has its own way to say that.
+/// Handles requests that match no route. gRPC requests get gRPC's response for an unknown method, and all others a 404.
 async fn nothing(request: Request) -> Response {
     let kind = request.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
@@ -82,7 +82,7 @@ async fn nothing(request: Request) -> Response {
     answer::unknown()
 }
 
-/// Refuses what would change something, were there anything to change.
+/// Middleware that rejects every method except GET with status 405.
 async fn get_only(request: Request, next: Next) -> Response {
     if request.method() == Method::GET {
         return next.run(request).await;

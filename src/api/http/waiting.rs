@@ -1,4 +1,5 @@
-//! What clients hear from a member that waits for others before its first start: that it lives, and why it does not serve.
+//! Endpoints of a member that waits for its peers before its first start. They report that the member is alive and why
+//! it does not serve yet.
 
 use super::answer::{self, json, plain};
 use super::gateway;
@@ -11,7 +12,7 @@ use axum::routing::any;
 use http::{StatusCode, header};
 use tonic::Status;
 
-/// The answers; `reason` says for whom the member waits.
+/// Builds the router of a member that waits for its first start. `reason` describes which peers it is waiting for.
 pub(crate) fn waiting(reason: Watched<String>, own: Version) -> Router {
     Router::new()
         .route("/version", any(async move || version(own)))
@@ -26,7 +27,7 @@ async fn live() -> Response {
     plain(StatusCode::OK, "ok\n")
 }
 
-/// The cluster's version is unknown so far; `not_decided` is etcd's word for that.
+/// Handles `/version`. The cluster version is not known yet, which etcd reports as `not_decided`.
 fn version(own: Version) -> Response {
     let versions = serde_json::json!({
         "etcdserver": own.etcd(),
@@ -36,7 +37,7 @@ fn version(own: Version) -> Response {
     json(StatusCode::OK, &versions)
 }
 
-/// The one metric that alerts need from a member that has no store yet.
+/// Handles `/metrics` for a member that has no store yet. It reports only `etcd_server_has_leader`, which alerts need.
 async fn metrics() -> Response {
     answer::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }

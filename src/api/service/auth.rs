@@ -1,5 +1,6 @@
-//! The Auth service: seventeen calls. Changes become log entries; questions are answered from one view behind a barrier.
-//! Passwords are hashed here, before anything is proposed: a plain one never reaches the log.
+//! The Auth service and its seventeen RPCs. Changes are proposed as log entries, and reads are answered from one view
+//! after a ReadIndex. Passwords are hashed here, before anything is proposed, so a plaintext password never reaches the
+//! log.
 
 use super::Api;
 use super::call::Call;
@@ -130,8 +131,8 @@ impl Api {
         message: pb::AuthUserAddRequest,
     ) -> Result<pb::AuthUserAddResponse, ApiError> {
         let no_password = message.options.is_some_and(|options| options.no_password);
-        // Hashed before the caller is known, as in etcd: what is refused later has cost the same. A hash that the client
-        // sent is ignored here.
+        // As in etcd, the password is hashed before the caller is checked, so a request that is later denied costs the
+        // same. A hash sent by the client is ignored.
         let password = if no_password {
             PasswordHash::default()
         } else {
@@ -155,7 +156,8 @@ impl Api {
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         let name = UserName(message.name);
         let password = Secret::new(message.password);
-        // An empty password is none: then the client's own hash counts, and without one the user can no longer log in.
+        // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
+        // log in.
         let hash = if password.is_empty() {
             self.sent_hash(call, &name, &message.hashed_password)
                 .await?
@@ -173,7 +175,7 @@ impl Api {
         call: &Call,
         message: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, ApiError> {
-        // A token in the metadata says nothing here: whoever logs in has none, or an old one.
+        // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
         let user = UserName(message.name);
         call.acts_for(&user);
         let attempt = Attempt {
@@ -193,7 +195,8 @@ impl Api {
         })
     }
 
-    /// Answers everybody, bad tokens included: who needs a new token has to learn the auth revision first.
+    /// Returns whether auth is enabled, and the auth revision. Any caller is allowed, even with an invalid token,
+    /// because a client that needs a new token must learn the auth revision first.
     pub(in crate::api) async fn auth_status(
         &self,
         call: &Call,
@@ -275,7 +278,7 @@ impl Api {
         })
     }
 
-    /// Proposes an auth change; the answer is a header.
+    /// Proposes an auth change and returns the response header.
     async fn change(&self, call: &Call, op: Op) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
             (header, Applied::Done) => Ok(Some(header)),
@@ -283,7 +286,8 @@ impl Api {
         }
     }
 
-    /// The view that answers a question about users and roles, and who asks.
+    /// Waits for a ReadIndex and resolves the caller. Returns the caller and the view from which to answer a
+    /// linearizable read.
     pub(super) async fn question(&self, call: &Call) -> Result<Resolved, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
@@ -295,8 +299,8 @@ impl Api {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
-    /// The hash that a client sent in place of a password. One that cannot be decoded is refused with etcd's error, but
-    /// only where etcd comes to look at it: behind the gate, for a user that exists and uses passwords.
+    /// Decodes the hash that a client sent instead of a password. An invalid hash is rejected with etcd's error, but
+    /// only where etcd would decode it: after the admin check, and for an existing user that has a password.
     async fn sent_hash(
         &self,
         call: &Call,

@@ -1,5 +1,5 @@
-//! One call of a client: who presents what until when, and the one line that the log gets of it. Messages themselves are never
-//! logged, since some hold passwords.
+//! The context of one client call (credentials, request id and deadline) and its log line. Request messages are never
+//! logged, because some contain passwords.
 
 use super::error::ApiError;
 use crate::platform::CommonName;
@@ -9,68 +9,70 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
-/// Longest `x-request-id` that is taken over, bytes. Ids go into logs and histories; whoever needs more has a document.
+/// Maximum length of an `x-request-id`, in bytes. A longer id is ignored, because ids are copied into logs and
+/// histories.
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
-/// What a client says of itself. Holds a token, hence no `Debug`.
+/// Credentials and options that a client sends with a call. It has no `Debug` because it holds a token.
 #[derive(Clone)]
 pub(in crate::api) struct Presented {
-    /// Its name for the call.
+    /// The client's `x-request-id`.
     pub(in crate::api) id: Option<String>,
-    /// Its token.
+    /// The client's auth token.
     pub(in crate::api) token: Option<String>,
-    /// Whom its certificate names.
+    /// The CN of the client's verified certificate.
     pub(in crate::api) certificate: Option<CommonName>,
-    /// Whether it wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
 }
 
-/// One call. Holds a token, hence no `Debug`.
+/// Context of one client call: RPC name, credentials and deadline. It has no `Debug` because it holds a token.
 #[derive(Clone)]
 pub(in crate::api) struct Call {
-    /// The call's name in the protocol.
+    /// Name of the RPC, such as `Range`.
     rpc: &'static str,
-    /// The client's `x-request-id`, empty if it sent none that can be used.
+    /// The client's `x-request-id`, or an empty string if it is missing or too long.
     id: String,
-    /// What the client presented as its credential.
+    /// The client's auth token.
     token: Option<String>,
-    /// Whom the client's certificate names.
+    /// The CN of the client's verified certificate.
     certificate: Option<CommonName>,
-    /// Whether the client wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     needs_leader: bool,
-    /// When the client is told that it took too long.
+    /// Time at which the call fails with a timeout.
     deadline: Instant,
-    /// Whom the token named, once that is known.
+    /// The user that the call was resolved to, for the log line.
     user: OnceLock<UserName>,
 }
 
 impl Call {
-    /// The call's name in the protocol.
+    /// Returns the name of the RPC, such as `Range`.
     pub(super) fn rpc(&self) -> &'static str {
         self.rpc
     }
 
-    /// The client's request id, empty if it sent none.
+    /// Returns the client's request id, or an empty string if it sent none.
     pub(in crate::api) fn id(&self) -> &str {
         &self.id
     }
 
-    /// The presented token's text, if any.
+    /// Returns the client's auth token, if it sent one.
     pub(in crate::api) fn token(&self) -> Option<&str> {
         self.token.as_deref()
     }
 
-    /// Whom the client's certificate names, if it has a verified one.
+    /// Returns the CN of the client's certificate, if the client has a verified one.
     pub(in crate::api) fn certificate(&self) -> Option<&str> {
         self.certificate.as_ref().map(|name| name.0.as_str())
     }
 
-    /// Whether the client wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) fn needs_leader(&self) -> bool {
         self.needs_leader
     }
 
-    /// Whether the member makes calls of its own for this one.
+    /// Whether the member implements this RPC by making KV and lease requests of its own, as it does for locks and
+    /// elections.
     pub(super) fn has_steps(&self) -> bool {
         matches!(
             self.rpc,
@@ -78,26 +80,26 @@ impl Call {
         )
     }
 
-    /// When the client is told that it took too long.
+    /// Returns the time at which the call fails with a timeout.
     pub(in crate::api) fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Notes whom the call acts for.
+    /// Records the caller's user name for the log line.
     pub(in crate::api) fn acts_for(&self, user: &UserName) {
-        // A call is resolved once; were it resolved again, the first answer would do for the log.
+        // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.
         let _ = self.user.set(user.clone());
     }
 }
 
-/// Why a call failed, and under which id the log tells more.
+/// The error of a failed call, with the request id under which it was logged.
 pub(in crate::api) struct Failure {
     pub(in crate::api) error: ApiError,
     pub(in crate::api) request_id: String,
 }
 
 impl Call {
-    /// Starts a call: from here on its time runs.
+    /// Starts a call whose deadline is `timeout` from now.
     pub(super) fn begin(rpc: &'static str, presented: Presented, timeout: Duration) -> Call {
         let id = presented.id.unwrap_or_default();
         Call {
@@ -115,7 +117,8 @@ impl Call {
         }
     }
 
-    /// Ends a call: logs what became of it. `number` names one whose client gave it no id, if the log has to tell more.
+    /// Logs the outcome of the call. If it failed with an internal error and the client sent no request id, `number`
+    /// generates one.
     pub(super) fn finish<R>(
         &self,
         answer: Result<R, ApiError>,

@@ -1,5 +1,5 @@
-//! The Cluster service: who the members are. A change is decided where it stands in the log, like any other write; the id
-//! of a new member is drawn here.
+//! The Cluster service: lists and changes members. Like any other write, a change is checked at its log position. The
+//! id of a new member is generated here.
 
 use super::Api;
 use super::call::Call;
@@ -11,7 +11,8 @@ use crate::state::{Gate, MemberAdd, MemberOp, Op, Response as Applied};
 use crate::wire::shown_member;
 
 impl Api {
-    /// Answers from this member's own view unless the client wants more, and so without a leader as well.
+    /// Lists the members. Unless the request is linearizable, it is answered from the local view and so works without a
+    /// leader.
     pub(in crate::api) async fn member_list(
         &self,
         call: &Call,
@@ -99,7 +100,7 @@ impl Api {
         })
     }
 
-    /// Proposes a change; the answer is who the members are after it.
+    /// Proposes a membership change and returns the member list after the change.
     async fn change_members(
         &self,
         call: &Call,
@@ -115,7 +116,7 @@ impl Api {
     }
 }
 
-/// Members must be able to reach each other there.
+/// Checks that there is at least one peer URL and that each holds an address that peers can connect to.
 fn check_urls(urls: &[String]) -> Result<(), RequestError> {
     if urls.is_empty() || urls.iter().any(|url| address_in(url).is_none()) {
         return Err(RequestError::BadMemberUrls);

@@ -1,6 +1,9 @@
-//! Stand-ins for planted bugs: decisions that a member takes from its own state before the log position is known, or for
-//! somebody else, or again and again. The server has no such step, so each switch needs one here; `state/apply.rs` then
-//! skips its own. Without a switch nothing here does anything, and a real build contains none of it.
+//! Hooks for planted bugs in the API's permission checks.
+//!
+//! The bugs check permissions on the member's local state before the log position is known, use another caller's
+//! identity, or retry a check forever. The correct server has no such steps, so they are added here, and
+//! `state/apply.rs` skips its own check where a bug requires it. With no bug enabled, the hooks have no effect. A real
+//! build contains none of the faulty code.
 
 use super::Api;
 use super::call::Call;
@@ -14,18 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// What one turn of an endless loop takes besides its barrier, which at a member alone costs no simulated time.
+/// Delay per iteration of the planted retry loop. Without it, the loop would take no simulated time on a single member.
 const TURN: Duration = Duration::from_millis(1);
 
-/// For what has been decided already: whoever asks now is not asked again.
+/// Caller that planted bugs substitute after an early permission check, so that the real check is skipped.
 const DECIDED: Caller = Caller::INTERNAL;
 
-/// What a read asks for.
+/// A read request, passed to the hooks for planted bugs so that they can check its permission early.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum Reading<'m> {
-    /// A range.
+    /// A range request.
     Range(&'m Range),
-    /// A transaction that only reads.
+    /// A read-only transaction.
     Txn(&'m Txn),
 }
 
@@ -37,7 +40,7 @@ impl Reading<'_> {
         }
     }
 
-    /// The switch that parts a serializable read of this kind from its decision.
+    /// Returns the planted bug that checks this kind of serializable read on one view and executes it on a later one.
     fn without_recheck(self) -> Bug {
         match self {
             Reading::Range(_) => Bug::SerializableNoRecheckA,
@@ -47,7 +50,8 @@ impl Reading<'_> {
 }
 
 impl Api {
-    /// The view in which a write's caller is looked up: this member's own.
+    /// Hook for the planted bugs `check-at-api-layer`, which wait for a ReadIndex before resolving the caller of a
+    /// write. With no bug enabled, it returns the member's current view.
     pub(in crate::api) async fn view_for_write(
         &self,
         call: &Call,
@@ -59,7 +63,8 @@ impl Api {
         Ok(self.node.view())
     }
 
-    /// Decides a write where it arrives, if a switch says so.
+    /// Hook for planted bugs that check a write on the receiving member or replace its caller. With no bug enabled, it
+    /// returns the resolved caller unchanged.
     pub(in crate::api) fn decide_write(
         &self,
         resolved: Resolved,
@@ -71,7 +76,8 @@ impl Api {
             return Ok(Caller::ANONYMOUS);
         }
         let is_stale = is_data && planted(Bug::StaleMemberCheckA);
-        // Where auth is known to be on, an anonymous entry would pass: some members believe that it is off.
+        // Under this bug, apply lets anonymous entries through for members that assume auth is disabled. A member that
+        // knows auth is enabled must therefore reject anonymous callers here.
         let is_anonymous = caller == Caller::ANONYMOUS && planted(Bug::StaleMemberCheckB);
         if is_stale || is_anonymous || decides_on_fresh_state(op) {
             view.state.permit(&caller, op)?;
@@ -85,7 +91,8 @@ impl Api {
         Ok(caller)
     }
 
-    /// Decides a linearizable read on this member's own state and passes the barrier after that, if a switch says so.
+    /// Hook for planted bugs that check a linearizable read on local state before the ReadIndex, or not at all. With no
+    /// bug enabled, it returns `None`.
     pub(in crate::api) async fn decide_before_barrier(
         &self,
         call: &Call,
@@ -113,8 +120,8 @@ impl Api {
         }))
     }
 
-    /// What lies between the decision of a serializable read and the reading itself: nothing, as both come from one view;
-    /// unless a switch says so.
+    /// Hook for planted bugs that execute a serializable read on a later view than its permission check, or as another
+    /// caller. With no bug enabled, it only passes a delay window and returns `resolved` unchanged.
     pub(in crate::api) async fn part_from_decision(
         &self,
         call: &Call,
@@ -144,8 +151,8 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Looks a reader up again for as long as its auth revision is old, if a switch says so. Who presents nothing has the
-    /// revision 0, whenever it is looked up.
+    /// Hook for the planted bug that resolves a reader again for as long as its auth revision is stale. An anonymous
+    /// caller always has revision 0, so the loop never ends. With no bug enabled, it returns `resolved` unchanged.
     pub(in crate::api) async fn until_not_old(
         &self,
         call: &Call,
@@ -163,7 +170,8 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Whether this member does not lead, and was started while auth was off, and a switch has it never look again.
+    /// Whether the planted bug `stale-member-check/b` makes this member assume that auth is disabled. It affects
+    /// non-leaders that started while auth was disabled.
     fn believes_auth_is_off(&self) -> bool {
         planted(Bug::StaleMemberCheckB)
             && !self.auth_at_start
@@ -171,6 +179,7 @@ impl Api {
     }
 }
 
+/// Whether a planted bug checks the permission for `op` before it is proposed, instead of at apply.
 fn decides_on_fresh_state(op: &Op) -> bool {
     match op {
         Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => planted(Bug::CheckAtApiLayerA),

@@ -1,5 +1,5 @@
-//! Why a call was not answered as asked. Every reason of the layers below arrives here as it is; `grpc/status.rs`
-//! turns it into what the client sees.
+//! Errors of API calls. Errors from lower layers are wrapped unchanged, and `grpc/status.rs` converts them to what the
+//! client sees.
 
 use crate::credential::login::LoginError;
 use crate::credential::passwords::PasswordError;
@@ -7,113 +7,116 @@ use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
 use crate::wire::request::Malformed;
 
-/// A request that no member would accept, whoever sends it.
+/// An invalid request. Every member rejects it, regardless of the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
-    /// An empty key.
+    /// The key is empty.
     #[error("key is not provided")]
     EmptyKey,
-    /// `ignore_value` together with a value.
+    /// A put sets `ignore_value` and also has a value.
     #[error("value is provided")]
     ValueProvided,
-    /// `ignore_lease` together with a lease.
+    /// A put sets `ignore_lease` and also has a lease.
     #[error("lease is provided")]
     LeaseProvided,
-    /// An unknown sort order or target.
+    /// The sort order or sort target is unknown.
     #[error("invalid sort option")]
     InvalidSortOption,
-    /// An unknown comparison. Etcd lets it succeed whatever is stored; a typing error must not open a transaction.
+    /// A comparison has an unknown result or target. etcd treats such a comparison as true. Gatehouse rejects it, so
+    /// that a typo cannot trigger a transaction's success branch.
     #[error("invalid compare option")]
     InvalidCompareOption,
-    /// More operations in one transaction than `--max-txn-ops`.
+    /// A transaction has more operations than `--max-txn-ops` allows, or is nested too deeply.
     #[error("too many operations in txn request")]
     TooManyOps,
-    /// A key that one branch of a transaction changes twice.
+    /// One branch of a transaction changes the same key twice.
     #[error("duplicate key given in txn request")]
     DuplicateKey,
-    /// No peer URL, or one that is none.
+    /// The list of peer URLs is empty or contains an invalid URL.
     #[error("given member URLs are invalid")]
     BadMemberUrls,
-    /// An operation of a transaction without content. Etcd calls that a key not found.
+    /// A transaction contains an empty operation. etcd reports this as "key not found".
     #[error("key not found")]
     EmptyOp,
-    /// Leadership for somebody who cannot lead.
+    /// The target of a leadership transfer is not a voting member.
     #[error("bad leader transferee")]
     BadTransferee,
-    /// A downgrade to what is no version.
+    /// The target of a downgrade is not a valid version string.
     #[error("wrong downgrade target version format")]
     NotAVersion,
-    /// A downgrade, which no version allows.
+    /// The target of a downgrade is well-formed, but downgrades are not supported.
     #[error("invalid downgrade target version")]
     NoLowerVersion,
-    /// The end of a downgrade that nobody began.
+    /// The request cancels a downgrade, but none is in progress.
     #[error("no inflight downgrade job")]
     NoDowngrade,
-    /// Something to do that has no meaning.
+    /// The request has an unknown action.
     #[error("unknown method")]
     UnknownMethod,
-    /// An answer in parts that is to be sorted.
+    /// A `RangeStream` request asks for an order other than ascending by key.
     #[error("an answer in parts cannot be sorted")]
     StreamSorted,
-    /// An answer in parts that is to be filtered.
+    /// A `RangeStream` request has a revision filter.
     #[error("an answer in parts cannot be filtered")]
     StreamFiltered,
-    /// A leader who does not say of what.
+    /// An election request lacks the `leader` field.
     #[error("\"leader\" field must be provided")]
     NoLeaderKey,
 }
 
-/// Why there was no turn in a lock or an election.
+/// Error of a lock or election call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum QueueError {
-    /// The key of whoever waited is gone, with its lease or without.
+    /// The waiter's key was deleted, either directly or because its lease ended.
     #[error("session is expired")]
     SessionExpired,
-    /// Somebody else leads, or nobody.
+    /// The caller is not the leader of the election.
     #[error("not leader")]
     NotLeader,
-    /// Nobody leads.
+    /// The election has no leader.
     #[error("no leader")]
     NoLeader,
 }
 
-/// Why a call failed.
+/// Error of an API call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ApiError {
-    /// The request makes no sense.
+    /// The request is invalid.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// The request was refused.
+    /// The state machine rejected the request.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// There was no turn.
+    /// A lock or election call failed.
     #[error(transparent)]
     Queue(#[from] QueueError),
-    /// The cluster did not answer.
+    /// The raft node could not complete the request, for example because of a timeout or a missing leader.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// A password was neither hashed nor compared.
+    /// Hashing or verifying a password failed.
     #[error(transparent)]
     Password(#[from] PasswordError),
-    /// A call that no learner answers.
+    /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
-    /// The member installed a snapshot with auth changes under an open watch. Clients resume it, which checks the permission again.
+    /// The member installed a snapshot with auth changes while the watch was open. Clients resume the watch, which
+    /// checks the permission again.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
-    /// A login at a member that verifies signed tokens and cannot sign one.
+    /// A login reached a member that can verify JWTs but has no key to sign them.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,
-    /// A login found its user changed each time it looked.
+    /// A login gave up, because the user's password changed during every attempt to verify it.
     #[error("the password changed during every comparison")]
     LoginContended,
-    /// The store failed.
+    /// Reading a value from the store failed.
     #[error(transparent)]
     Value(#[from] ValueError),
 }
 
 impl ApiError {
-    /// Whether the error is ours, and so belongs into the log with its cause: the client can do nothing about it.
+    /// Whether this is an internal server error. The client cannot act on such an error, so it is logged with its
+    /// cause.
     pub(in crate::api) fn is_fault(&self) -> bool {
         matches!(
             self,
@@ -143,7 +146,8 @@ impl From<LoginError> for ApiError {
     }
 }
 
-/// Validation refuses these first; should it miss one, the client still gets the right answer.
+/// Validation normally rejects malformed requests first. This conversion returns the same error if validation misses
+/// one.
 impl From<Malformed> for ApiError {
     fn from(error: Malformed) -> ApiError {
         ApiError::Request(match error {

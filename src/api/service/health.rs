@@ -1,5 +1,4 @@
-//! Whether a member is well, asked by programs that have no credential: nothing is told but that, and no key is read that holds
-//! anything.
+//! Health checks. They need no credentials, so they reveal only the member's health and never read a stored value.
 
 use super::Api;
 use super::startup::STARTING;
@@ -12,25 +11,25 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// One thing that must be so.
+/// A single named health check of `/livez` or `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::api) enum Check {
-    /// No member has said that its data differs.
+    /// Passes if no CORRUPT alarm is active.
     DataCorruption,
-    /// This member answers from what it has.
+    /// Passes if this member can read from its local state.
     SerializableRead,
-    /// A majority answers.
+    /// Passes if a linearizable read succeeds, which requires a quorum.
     LinearizableRead,
-    /// This member has a vote.
+    /// Passes if this member is not a learner.
     NonLearner,
 }
 
-/// Checks that are asked for together.
+/// A health endpoint that runs a group of checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::api) enum Probe {
-    /// Whether a restart could help.
+    /// Liveness probe (`/livez`). If it fails, a restart may help.
     Live,
-    /// Whether requests should be sent here.
+    /// Readiness probe (`/readyz`). If it fails, clients should not send requests to this member.
     Ready,
 }
 
@@ -49,7 +48,7 @@ impl Probe {
         }
     }
 
-    /// Its name, as in etcd.
+    /// Returns etcd's name for the probe.
     pub(super) fn name(self) -> &'static str {
         match self {
             Probe::Live => "livez",
@@ -59,7 +58,7 @@ impl Probe {
 }
 
 impl Check {
-    /// Its name, as in etcd.
+    /// Returns etcd's name for the check.
     pub(in crate::api) fn name(self) -> &'static str {
         match self {
             Check::DataCorruption => "data_corruption",
@@ -71,17 +70,19 @@ impl Check {
 }
 
 impl Api {
-    /// Takes note of an answer to `/health`.
+    /// Records the result of a `/health` request in the metrics.
     pub(in crate::api) fn answered_health(&self, is_well: bool) {
         self.health_checks.all.add(is_well);
     }
 
-    /// Whether calls are served: not before the member has caught up, and not during a defragmentation if it was told to say so.
+    /// Whether the gRPC health service reports the member as serving. It does not until the member has caught up, nor,
+    /// if so configured, during defragmentation.
     pub(in crate::api) fn is_serving(&self) -> bool {
         self.has_caught_up() && !(self.yields_to_defragment && self.node.defragments().get())
     }
 
-    /// Waits until whether calls are served is not what the caller was `told`; `None` if the member ends before.
+    /// Waits until the serving status differs from `told`, the status last reported, and returns the new one. Returns
+    /// `None` if the member stops first.
     pub(in crate::api) async fn serving_other_than(&self, told: Option<bool>) -> Option<bool> {
         if told.is_none() && !self.has_caught_up() {
             return Some(false);
@@ -93,12 +94,13 @@ impl Api {
         Some(!(yields && defragments))
     }
 
-    /// Looks whether it is so, for whoever asks for these checks.
+    /// Runs `check` as part of `probe` and records the result in the metrics.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Returns the reason why the check failed.
     pub(in crate::api) async fn probe(&self, probe: Probe, check: Check) -> Result<(), String> {
-        // A linearizable read waits for the member to catch up by itself; a restart would not help a member that waits.
+        // A starting member is not ready. The linearizable read needs no special case, because it waits for the member
+        // to catch up. Liveness is unaffected, because a restart would not help.
         let result =
             if probe == Probe::Ready && check != Check::LinearizableRead && !self.has_caught_up() {
                 Err(STARTING.to_owned())
@@ -109,15 +111,15 @@ impl Api {
         result
     }
 
-    /// What came of it so far.
+    /// Returns the recorded results of `check` within `probe`.
     pub(super) fn results(&self, probe: Probe, check: Check) -> &CheckResults {
         &self.health_checks.probes[probe as usize][check as usize]
     }
 
-    /// Looks whether it is so.
+    /// Runs one health check.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Returns the reason why the check failed.
     pub(in crate::api) async fn check(&self, check: Check) -> Result<(), String> {
         match check {
             Check::DataCorruption if self.sounds(Alarm::Corrupt) => {
@@ -134,7 +136,7 @@ impl Api {
         }
     }
 
-    /// Whether any member has raised this alarm.
+    /// Whether `alarm` is active for any member.
     pub(in crate::api) fn sounds(&self, alarm: Alarm) -> bool {
         let view = self.node.view();
         view.state.alarms().any(|(_, sounding)| sounding == alarm)

@@ -1,8 +1,8 @@
-//! Who asks: from the token that a call presents to the [`Caller`] that its log entry carries, or that its read is
-//! decided for. What the caller may do is decided in `state`.
+//! Resolves a call's credentials to a [`Caller`], which goes into the log entry of a write or is used to check a read.
+//! Permissions are checked in `state`.
 //!
-//! A token's text ends with the log index of its login, so a member that has not applied that index yet knows that it
-//! has to catch up first: it never calls a token invalid merely because it lags.
+//! A simple token ends with the log index of its login. A member that has not applied that index yet catches up first,
+//! so it never rejects a token merely because it is lagging.
 
 use super::Api;
 use super::call::Call;
@@ -16,20 +16,20 @@ use crate::state::{ApplyError, Caller, Credential, Identity, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// A caller, with the view in which its credential was found good.
+/// A resolved caller, with the view in which its credential was verified.
 pub(in crate::api) struct Resolved {
-    /// Who asks.
+    /// The identity that makes the call.
     pub(in crate::api) caller: Caller,
-    /// Never older than the view that resolution started from.
+    /// The view in which the credential was verified. It is at least as recent as the view passed to `resolve`.
     pub(in crate::api) view: Arc<View>,
 }
 
 impl Api {
-    /// Finds out who asks, in `view` or a later one.
+    /// Resolves the call's credentials to a caller, using `view` or a more recent one.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthToken`] for a bad token while auth is on; [`NodeError`] when the member has to catch up
-    /// and does not in time.
+    /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
+    /// the member must catch up and cannot do so in time.
     pub(in crate::api) async fn resolve(
         &self,
         call: &Call,
@@ -55,7 +55,7 @@ impl Api {
         let view = if awaited <= view.state.meta().applied_index {
             view
         } else {
-            // Also while auth is off here: it may be the enabling that this member has not applied yet.
+            // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
             match self.catch_up(awaited, call.deadline()).await? {
                 Some(newer) => newer,
                 None => return self.without_token(call, view),
@@ -77,7 +77,8 @@ impl Api {
         Ok(Resolved { caller, view })
     }
 
-    /// Who calls without a token: whom its certificate names, if members take certificates for identities, else nobody.
+    /// Resolves a call that has no token. With `--client-cert-auth`, the caller is the CN of the client certificate.
+    /// Otherwise it is anonymous.
     fn by_certificate(&self, call: &Call, view: Arc<View>) -> Resolved {
         let named = call
             .certificate()
@@ -96,8 +97,8 @@ impl Api {
         Resolved { caller, view }
     }
 
-    /// Finds the caller that a signed token names. One that claims an auth revision that is not known here was issued by a
-    /// cluster that has come further, or never.
+    /// Resolves the claims of a verified JWT to a caller. If the claimed auth revision is newer than this member's, the
+    /// member catches up first. If the revision is still too new, the token is invalid.
     async fn resolve_claims(
         &self,
         call: &Call,
@@ -111,7 +112,8 @@ impl Api {
             }
         }
         call.acts_for(&claims.user);
-        // Also while auth is off here: enabling moves no revision, so the token does not tell that this member lags.
+        // Keep the user even if auth is disabled locally. Enabling auth does not change the auth revision, so the token
+        // cannot reveal that this member is lagging.
         let identity = if planted(Bug::ClaimIgnoredWhileOff) && !view.state.auth_enabled() {
             Identity::Anonymous
         } else {
@@ -124,7 +126,7 @@ impl Api {
         Ok(Resolved { caller, view })
     }
 
-    /// What a token that names nobody means: nothing while auth is off, a refusal while it is on.
+    /// Handles an invalid token. The call is rejected if auth is enabled, and is anonymous otherwise.
     fn without_token(&self, call: &Call, view: Arc<View>) -> Result<Resolved, ApiError> {
         if view.state.auth_enabled() {
             self.served(call, &view);
@@ -136,8 +138,8 @@ impl Api {
         })
     }
 
-    /// A view that includes `index`, or `None` if the cluster has not come that far, so that nothing can have been
-    /// issued there.
+    /// Waits for a view that includes log index `index`. Returns `None` if the cluster has not committed that index, in
+    /// which case no token can have been issued at it.
     async fn catch_up(
         &self,
         index: u64,
@@ -157,12 +159,12 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Tells the observer that a call is decided in `view`.
+    /// Reports to the observer that `call` is checked and answered on `view`.
     pub(in crate::api) fn served(&self, call: &Call, view: &View) {
         self.served_at(call, view.applied_index());
     }
 
-    /// Tells the observer that a call is decided in the state at `index`.
+    /// Reports to the observer that `call` is checked and answered at applied index `index`.
     pub(super) fn served_at(&self, call: &Call, index: u64) {
         self.node.observer().observe(Observed::Served {
             call: call.id(),

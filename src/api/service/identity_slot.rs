@@ -1,9 +1,10 @@
-//! A stand-in for a planted bug: one identity for all calls of a member. See `decided_early.rs`, which uses it.
+//! State for the planted bugs `shared-identity-slot`, in which all calls of a member share one caller identity.
 
 use crate::state::Caller;
 use std::sync::{Mutex, PoisonError};
 
-/// The one place in which a switch has a member keep who asks. Otherwise each call has its own caller, and this is empty.
+/// A single caller identity shared by all calls of a member. Only planted bugs use it. Normally each call has its own
+/// caller and this stays empty.
 #[derive(Default)]
 pub(super) struct IdentitySlot(Mutex<Option<Caller>>);
 

@@ -1,5 +1,5 @@
-//! Keep-alive streams. A client renews all its leases over one stream, so renewals are proposed as they arrive and share commits.
-//! The answers keep the order of the requests.
+//! Lease keep-alive streams. A client renews all its leases over one stream, so renewals are proposed as they arrive
+//! and can be committed together. Responses keep the order of the requests.
 
 use super::Api;
 use super::call::{Failure, Presented};
@@ -10,11 +10,11 @@ use crate::planted::{Bug, planted};
 use futures_util::stream::{Stream, StreamExt as _};
 use std::sync::Arc;
 
-/// Maximum number of unanswered renewals on one stream. Beyond it, the stream is not read.
+/// Maximum number of unanswered renewals on one stream. At the limit, the server stops reading the stream.
 const RENEWALS_PER_STREAM_MAX: usize = 1024;
 
-/// Answers the `requests` of one stream. Each is a call of its own, with the credential that opened the stream. An error of the
-/// transport comes after the answers to the requests before it.
+/// Returns the responses to the `requests` of one keep-alive stream. Each renewal is a separate call with the
+/// credential that opened the stream. A transport error is delivered after the responses to earlier requests.
 pub(in crate::api) fn renewals<E: Send + 'static>(
     api: Arc<Api>,
     presented: Presented,
@@ -30,7 +30,7 @@ pub(in crate::api) fn renewals<E: Send + 'static>(
         if position > 0 {
             presented.id = presented.id.map(|id| format!("{id}/{position}"));
         }
-        // A task of its own ends the renewal, and frees its permits, even if the client stops reading answers.
+        // A separate task completes the renewal and releases its permits even if the client stops reading responses.
         let task =
             tokio::spawn(async move { api.renew(presented, request?).await.map_err(refusal) });
         async move { task.await.unwrap_or_else(|_| Err(refusal(stopped()))) }
@@ -52,7 +52,7 @@ impl Api {
         request: pb::LeaseKeepAliveRequest,
     ) -> Result<pb::LeaseKeepAliveResponse, Failure> {
         let call = self.begin("LeaseKeepAlive", presented);
-        // The semaphore is never closed, and every holder is done by its deadline.
+        // The semaphore is never closed, and every holder releases its permit by its deadline.
         let _permit = self.renewals.acquire().await;
         let answer = self.lease_keep_alive(&call, request).await;
         self.finish(&call, answer)

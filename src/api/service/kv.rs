@@ -1,5 +1,5 @@
-//! The KV service. Writes are decided where their entry stands in the log; reads in one view, which linearizable ones
-//! obtain through a barrier first.
+//! The KV service. A write is checked at its log position. A read is checked and answered on a single view, and a
+//! linearizable read first waits for a ReadIndex.
 
 use super::Api;
 use super::call::Call;
@@ -89,8 +89,9 @@ impl Api {
         Ok(answer::txn_response(header, done))
     }
 
-    /// With `physical`, the response waits until this member has removed the old versions from its store. It also waits if the
-    /// store is at its quota, because the caller's next steps are to disarm the alarm and to write.
+    /// Compacts the key history up to a revision. With `physical`, the response waits until this member has removed the
+    /// old versions from its store. It also waits if the store is at its quota, because the caller's next steps are to
+    /// disarm the alarm and to write.
     pub(in crate::api) async fn compact(
         &self,
         call: &Call,
@@ -106,7 +107,8 @@ impl Api {
         Ok(pb::CompactionResponse { header })
     }
 
-    /// The view to read from, and who reads.
+    /// Resolves the caller of a read and returns the view to read from. A linearizable read first waits for the member
+    /// to be up to date.
     pub(super) async fn resolve_read(
         &self,
         call: &Call,
@@ -130,8 +132,9 @@ impl Api {
     }
 }
 
-/// Whether a transaction only reads, and if so whether without a barrier. A nested transaction goes the way of writes
-/// even if it only reads, and one that only compares needs no barrier (both as in etcd's `server/etcdserver/v3_server.go`).
+/// Returns whether a read-only transaction is serializable, or `None` if the transaction must go through the log. A
+/// transaction that contains a nested one always goes through the log, and one with only comparisons is serializable.
+/// Both rules follow etcd's `server/etcdserver/v3_server.go`.
 fn read_only(message: &pb::TxnRequest) -> Option<bool> {
     let mut serializable = true;
     for op in message.success.iter().chain(&message.failure) {

@@ -1,6 +1,8 @@
-//! Calls that a member cannot serve, being what it is now. A learner has no say yet, and answers Status and reads of what it
-//! knows. And there are clients that want nothing from a member without a leader (`clientv3.WithRequireLeader`), because what it knows gets old:
-//! it refuses their calls, and ends their streams (`server/etcdserver/api/v3rpc/interceptor.go`).
+//! Rejects calls that the member cannot serve in its current state.
+//!
+//! A learner serves only Status and serializable reads. A client can also require a leader
+//! (`clientv3.WithRequireLeader`), because a member without one becomes stale. Such a member rejects that client's
+//! calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
 
 use super::Api;
 use super::call::Call;
@@ -10,15 +12,17 @@ use crate::state::MemberRole;
 use std::future::pending;
 use tokio::time::sleep;
 
-/// Looks in a row, an election apart, that must find no leader before streams end. To open them anew costs a client more than
-/// to repeat a call, and most elections take less.
+/// Number of consecutive checks, one election timeout apart, that must find no leader before streams that require one
+/// are closed. Reopening a stream costs a client more than retrying a call, and most elections finish sooner.
 const LOOKS: u32 = 3;
 
 impl Api {
-    /// Holds a call while the member starts, and refuses one that it cannot serve now. Every v3 call passes here first.
+    /// Delays a call while the member is starting, and rejects it if the member cannot serve it. Every v3 call passes
+    /// through here first.
     ///
     /// # Errors
-    /// [`ApiError::Learner`], [`NodeError::NoLeader`], and those of [`Api::hold_until_caught_up`].
+    /// Returns [`ApiError::Learner`] if a learner cannot serve the RPC, [`NodeError::NoLeader`] if the call requires a
+    /// leader and there is none, or an error from [`Api::hold_until_caught_up`].
     pub(in crate::api) async fn admit(&self, call: &Call) -> Result<(), ApiError> {
         if call.needs_leader() && !self.has_leader() {
             return Err(NodeError::NoLeader.into());
@@ -30,8 +34,8 @@ impl Api {
         Ok(())
     }
 
-    /// Resolves once this member cannot go on with a call that may last for ever, and says why: the member is about to stop, or
-    /// the call `needs_leader` and there is none.
+    /// Waits until a long-lived call must be interrupted, and returns the reason. That happens when the member shuts
+    /// down, or when `needs_leader` is set and the member has had no leader for several election timeouts.
     pub(in crate::api) async fn interrupted(&self, needs_leader: bool) -> NodeError {
         let closing = async {
             if self.closing.wait_for(|closing| *closing).await.is_none() {
@@ -45,14 +49,14 @@ impl Api {
         }
     }
 
-    /// Whether this member has no vote yet.
+    /// Whether this member is a learner.
     pub(super) fn is_learner(&self) -> bool {
         let view = self.node.view();
         let own = view.state.member(self.node.member_id());
         own.is_some_and(|own| own.role == MemberRole::Learner)
     }
 
-    /// Resolves once the member has been without a leader for so long that streams which need one end.
+    /// Waits until the member has had no leader for long enough to close the streams that require one.
     async fn without_leader(&self) {
         let mut looks = 0;
         while looks < LOOKS {
@@ -61,7 +65,7 @@ impl Api {
         }
     }
 
-    /// Whether this member knows who leads.
+    /// Whether this member knows the current leader.
     pub(in crate::api) fn has_leader(&self) -> bool {
         self.node.status().leader != 0
     }

@@ -1,5 +1,5 @@
-//! The Lease service. Renewals go through the log like everything else that a lease depends on: whether the caller may, and
-//! what is renewed, is decided at one position of it, by whichever member leads.
+//! The Lease service. Renewals go through the raft log like all other lease changes, so the permission check and the
+//! renewal happen at one log position, whichever member is the leader.
 
 use super::Api;
 use super::call::Call;
@@ -19,7 +19,7 @@ impl Api {
         while id == 0 {
             id = i64::from_ne_bytes(self.node.next_request_id().to_ne_bytes()) & i64::MAX;
         }
-        // What a member grants at least depends on its flags, so the entry says what was granted.
+        // The minimum TTL depends on this member's flags, so it is applied here and the entry carries the final TTL.
         let ttl = message.ttl.max(shortest_ttl(self.node.config().election));
         let op = Op::LeaseGrant(LeaseGrant { id, ttl });
         let (header, applied) = self.write(call, op).await?;
@@ -44,7 +44,7 @@ impl Api {
         Ok(pb::LeaseRevokeResponse { header })
     }
 
-    /// Answers one message of a keep-alive stream.
+    /// Renews a lease for one request of a keep-alive stream.
     pub(in crate::api) async fn lease_keep_alive(
         &self,
         call: &Call,
@@ -94,15 +94,17 @@ impl Api {
         })
     }
 
-    /// Whole seconds, by this member's clock. A lease that is due and has not been ended yet has none.
+    /// Returns the remaining TTL of a lease in whole seconds, by this member's clock. It is 0 for a lease that has
+    /// expired but is not revoked yet.
     fn seconds_left(&self, id: i64) -> i64 {
         let left = self.node.lease_time_left(id).unwrap_or_default();
         i64::try_from(left.as_secs()).unwrap_or(i64::MAX)
     }
 }
 
-/// A lease must outlast the election of a new leader, who alone can hear that it is renewed: one and a half elections,
-/// in whole seconds (`server/etcdserver/server.go`).
+/// Returns the minimum lease TTL: 1.5 election timeouts, rounded up to whole seconds (as in etcd's
+/// `server/etcdserver/server.go`). A lease must outlast a leader election, because it cannot be renewed without a
+/// leader.
 fn shortest_ttl(election: Duration) -> i64 {
     let nanos = (election * 3 / 2).as_nanos().div_ceil(1_000_000_000);
     i64::try_from(nanos).unwrap_or(i64::MAX)

@@ -1,5 +1,6 @@
-//! Etcd's calls without a transport: a [`call::Call`] and a message go in, an answer or an [`error::ApiError`] comes out. A
-//! call is validated, its identity resolved, then it is proposed or answered from a view.
+//! etcd's RPCs, independent of any transport. Each takes a [`call::Call`] and a request, and returns a response or an
+//! [`error::ApiError`]. A request is validated, its caller is resolved, and it is then either proposed to raft or
+//! answered from a view.
 
 mod auth;
 pub(super) mod call;
@@ -37,64 +38,65 @@ use identity_slot::IdentitySlot;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Calls that may wait at the same time for their tokens' logins. The index in a token is the client's word, so waiting
-/// must be bounded; the number is far above what lagging members of a healthy cluster see.
+/// Maximum number of calls that may wait at once for this member to apply their token's login. The client controls the
+/// log index in a token, so waiting must be bounded. The limit is far above what a lagging member of a healthy cluster
+/// needs.
 pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
-/// Backups that may be under way at a time. Each keeps the store from using the space again of what has changed since.
+/// Maximum number of concurrent backups. Each one prevents the store from reusing the space of data that changed after
+/// the backup began.
 const BACKUPS_MAX: usize = 3;
 
-/// Maximum number of proposed renewals of all keep-alive streams; others wait. It leaves room for other writes among a member's
-/// proposals.
+/// Maximum number of lease renewals in flight across all keep-alive streams. Further renewals wait, which leaves
+/// capacity for the member's other proposals.
 const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
-/// What a member knows credentials by.
+/// The components that a member uses to verify credentials: password hashing, JWT keys and a clock.
 pub(crate) struct Credentials {
     pub(crate) passwords: Passwords,
     pub(crate) jwt: Option<Jwt>,
     pub(crate) clock: Clock,
 }
 
-/// What a member tells of itself besides etcd's calls.
+/// Settings and shared handles for metrics, health reporting and shutdown.
 pub(super) struct Telling {
-    /// Whether the metrics say how long calls take.
+    /// Whether the metrics include histograms of call durations.
     pub(super) times_calls: bool,
-    /// What goes over the connections of gRPC's clients.
+    /// Byte counters for the connections of gRPC clients.
     pub(super) traffic: Arc<Traffic>,
-    /// Whether the member says that it does not serve while its store is built anew.
+    /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(super) yields_to_defragment: bool,
-    /// Becomes true when the member is about to stop.
+    /// Becomes true when the member begins to shut down.
     pub(super) closing: Watched<bool>,
 }
 
-/// What all calls of a member share.
+/// A member's implementation of etcd's API, with the state that all calls share.
 pub(super) struct Api {
     node: Node,
     passwords: Passwords,
-    /// Signed tokens, if logins get those.
+    /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
-    /// The member's clock.
     clock: Clock,
-    /// One permit for each call that waits until this member has caught up with its token.
+    /// Limits the calls that wait for this member to apply their token's login. Each holds one permit.
     token_waiters: Semaphore,
-    /// One permit for each lease renewal that a keep-alive stream has proposed.
+    /// Limits the lease renewals that keep-alive streams have in flight. Each holds one permit.
     renewals: Semaphore,
-    /// One permit for each backup that is being sent.
+    /// Limits the backups that are being sent. Each holds one permit.
     backups: Arc<Semaphore>,
-    /// Where they are read.
+    /// Background worker that reads backups from the store.
     background: Arc<Background>,
-    /// When the member started, nanoseconds since 1970.
+    /// Start time of the member, in nanoseconds since the Unix epoch.
     started: i64,
-    /// Whether auth was on when the member started.
+    /// Whether auth was enabled when the member started. Used only by a planted bug.
     auth_at_start: bool,
-    /// Every call that comes over gRPC.
+    /// Metrics of all gRPC calls.
     calls: Arc<Calls>,
     health_checks: HealthChecks,
     traffic: Arc<Traffic>,
     yields_to_defragment: bool,
-    /// Becomes true when the member is about to stop: what may last for ever ends then.
+    /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: Watched<bool>,
-    /// For a planted bug.
+    /// Caller identity that is shared between calls. Used only by planted bugs.
     identity_slot: IdentitySlot,
 }
 
@@ -120,38 +122,40 @@ impl Api {
         }
     }
 
-    /// Whether a certificate names whoever calls, which matters while auth is on.
+    /// Whether the CN of a client certificate identifies the caller. This requires both `--client-cert-auth` and
+    /// enabled auth.
     pub(super) fn takes_certificates(&self) -> bool {
         self.node.config().certificate_names && self.node.view().state.auth_enabled()
     }
 
-    /// Largest request, bytes.
+    /// Maximum size of a request, in bytes.
     pub(super) fn request_bytes_max(&self) -> usize {
         self.node.config().max_request_bytes
     }
 
-    /// Where calls over gRPC are counted.
+    /// Returns the metrics of gRPC calls.
     pub(super) fn calls(&self) -> &Arc<Calls> {
         &self.calls
     }
 
-    /// Starts a call: from here on its time runs.
+    /// Starts a call. Its request timeout runs from this moment.
     pub(super) fn begin(&self, rpc: &'static str, presented: Presented) -> Call {
         Call::begin(rpc, presented, self.node.config().request_timeout())
     }
 
-    /// Ends a call: logs what became of it.
+    /// Logs the outcome of a call and attaches the request id to an error.
     pub(super) fn finish<R>(&self, call: &Call, answer: Result<R, ApiError>) -> Result<R, Failure> {
         call.finish(answer, || self.node.next_request_id())
     }
 
-    /// Proposes `op` for whoever calls, and waits until this member has applied it.
+    /// Proposes `op` on behalf of the caller and waits until this member has applied it.
     async fn write(&self, call: &Call, op: Op) -> Result<(pb::ResponseHeader, Response), ApiError> {
         let view = self.view_for_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
         let view = Arc::clone(&resolved.view);
         let caller = self.decide_write(resolved, &op)?;
-        // A token that names nobody means nothing while auth is off, as it may be here alone.
+        // An invalid token is ignored while auth is disabled. This member may lag, however, and auth may be enabled by
+        // the time the entry is applied.
         let is_ignored =
             caller == Caller::ANONYMOUS && call.token().is_some() && !names_nobody(&op);
         self.check_space(call, &view, &op).await?;
@@ -172,13 +176,13 @@ impl Api {
             .await?;
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
-            // Its bearer must hear that it is the token, or would never log in again.
+            // Report that the token is invalid. Otherwise the client would never log in again.
             Err(ApplyError::UserEmpty) if is_ignored => Err(ApplyError::InvalidAuthToken.into()),
             result => Ok((header, result?)),
         }
     }
 
-    /// Tells the observer that an entry is proposed for a call.
+    /// Reports to the observer that an entry is being proposed for `call`.
     fn tell_proposed(&self, call: &Call, request_id: u64, op: &Op) {
         let call_id = call.id();
         self.node.observer().observe(if call.has_steps() {
@@ -210,7 +214,7 @@ impl Api {
     }
 }
 
-/// Whether what is asked for is refused because of an empty name, whoever asks.
+/// Whether `op` adds a user with an empty name. Such an operation fails with `UserEmpty` for any caller.
 fn names_nobody(op: &Op) -> bool {
     matches!(op, Op::UserAdd(user) if user.name.as_str().is_empty())
 }

@@ -1,5 +1,6 @@
-//! RangeStream: the answer to a range in parts. All of them come from one view, so that together they are what Range answers,
-//! whatever is written meanwhile. Values are read part by part, when the client has room for them.
+//! The `RangeStream` RPC, which returns a range in chunks. All chunks come from one view, so together they equal the
+//! response of `Range` despite concurrent writes. Values are read one chunk at a time, when the client is ready for
+//! more.
 
 use super::Api;
 use super::call::Call;
@@ -14,19 +15,19 @@ use crate::wire::answer::{self, key_value};
 use crate::wire::request;
 use std::sync::Arc;
 
-/// Size at which a part ends, bytes.
+/// Size in bytes at which a chunk is considered full.
 const PART_BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// What has not been sent yet.
+/// Iterator over the remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct Parts {
     view: Arc<View>,
-    /// Where the values are read; 0 for the newest.
+    /// Revision at which the values are read, or 0 for the latest.
     revision: i64,
-    /// Whether the client wants no values.
+    /// Whether the client asked for keys without values.
     keys_only: bool,
-    /// The answer without its values.
+    /// The keys that remain to be sent, without their values.
     keys: std::vec::IntoIter<KeyValue>,
-    /// What the last part alone says: header, count, and whether there are more.
+    /// The fields that only the last chunk carries: `header`, `count` and `more`.
     end: Option<pb::RangeResponse>,
 }
 
@@ -93,7 +94,7 @@ impl Parts {
             revision: self.revision,
             ..Range::default()
         };
-        // Whoever may have the range may have each key of it: that has been decided in this very view.
+        // The permission for the whole range was already checked on this view, and it covers each key in the range.
         let view = &self.view;
         let found = view.state.range(&Caller::INTERNAL, &alone, &view.values)?;
         Ok(found.kvs.into_iter().next().unwrap_or(key))

@@ -1,23 +1,24 @@
-//! Holds calls while the member starts, until its own state is recent enough to answer from (`node/startup.rs`).
+//! Delays calls while the member is starting, until its state is recent enough to serve from (see `node/startup.rs`).
 
 use super::Api;
 use crate::node::NodeError;
 use tokio::time::{Instant, sleep};
 
-/// Reason that health checks give for a member that holds calls.
+/// Failure reason that health checks report while the member is still catching up after a start.
 pub(in crate::api) const STARTING: &str =
     "the member is starting and has not caught up with the cluster yet";
 
 impl Api {
-    /// Whether the member may answer from its own state.
+    /// Whether the member has caught up since its start and may serve from its local state.
     pub(in crate::api) fn has_caught_up(&self) -> bool {
         self.node.has_caught_up()
     }
 
-    /// Waits until the member has caught up.
+    /// Waits until the starting member has caught up with the cluster.
     ///
     /// # Errors
-    /// Those of a ReadIndex that does not complete before `deadline`; [`NodeError::Stopped`] when the member shuts down.
+    /// Returns the ReadIndex's error if it does not complete before `deadline`, or [`NodeError::Stopped`] if the member
+    /// shuts down.
     pub(in crate::api) async fn hold_until_caught_up(
         &self,
         deadline: Instant,
@@ -36,7 +37,7 @@ impl Api {
         .await
     }
 
-    /// Waits without a deadline until the member has caught up; `None` if it stops first.
+    /// Waits without a deadline until the member has caught up. Returns `None` if the member stops first.
     pub(super) async fn caught_up(&self) -> Option<()> {
         let config = self.node.config();
         loop {

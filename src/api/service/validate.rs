@@ -1,5 +1,5 @@
-//! Requests that make no sense are refused before anything is spent on them, with the checks and in the order of etcd's
-//! `server/etcdserver/api/v3rpc/key.go`. Nothing here looks at state.
+//! Stateless validation of KV requests, before any work is done for them. The checks and their order follow etcd's
+//! `server/etcdserver/api/v3rpc/key.go`.
 
 use super::error::RequestError;
 use crate::pb::etcdserverpb as pb;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pb::request_op::Request;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks a read.
+/// Validates a `Range` request.
 pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     let order = pb::range_request::SortOrder::try_from(request.sort_order);
@@ -18,8 +18,8 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Checks a read whose answer comes in parts: in the order of keys, which have been neither sorted nor filtered. (Etcd takes
-/// another field without an order for no order at all, and the parts do not fit together: its issue 22612.)
+/// Validates a `RangeStream` request, which must be in ascending key order and have no revision filter. etcd treats
+/// another sort target without a sort order as unsorted, and its chunks are then inconsistent (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
@@ -38,7 +38,7 @@ pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), Req
     Ok(())
 }
 
-/// Checks a write.
+/// Validates a `Put` request.
 pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
@@ -50,17 +50,18 @@ pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> 
     Ok(())
 }
 
-/// Checks a deletion.
+/// Validates a `DeleteRange` request.
 pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(), RequestError> {
     non_empty(&request.key)
 }
 
-/// Transactions inside each other. What decodes messages gives up at twice as many levels and a few, and a log entry has more
-/// around the transaction than the request has: what can be asked for must be readable in the log as well.
+/// Maximum nesting depth of transactions. Each level is two protobuf messages, and the decoder's recursion limit is
+/// slightly above twice this value. A log entry wraps the request in further messages, and every accepted request must
+/// still decode from the log.
 const NESTING_MAX: usize = 40;
 
-/// Checks a transaction with everything in it. `ops_max` bounds the longest of its three lists, together with those of
-/// the transactions around it.
+/// Validates a transaction and everything nested in it. A transaction's size is the longest of its compare, success and
+/// failure lists. That size plus the sizes of the enclosing transactions must not exceed `ops_max`.
 pub(in crate::api) fn txn(request: &pb::TxnRequest, ops_max: usize) -> Result<(), RequestError> {
     txn_ops(request, ops_max, NESTING_MAX)?;
     branch_footprint(&request.success)?;
@@ -113,16 +114,18 @@ fn txn_op(op: &pb::RequestOp, ops_max: usize, nesting_max: usize) -> Result<(), 
     }
 }
 
-/// The keys that a branch may change.
+/// The keys that one branch of a transaction may put or delete.
 #[derive(Default)]
 struct Footprint {
     puts: BTreeSet<Bytes>,
     deletes: Deletes,
 }
 
-/// Refuses a branch that would change one key twice: by two puts, or by a put and a deletion. The two branches of one
-/// nested transaction exclude each other and may meet. As in etcd, a deletion in a nested transaction counts for the
-/// nested ones after it and for the branch's own puts, not for the nested ones before.
+/// Collects the keys that a branch writes, and rejects a branch that puts a key twice or both puts and deletes it.
+///
+/// The two branches of a nested transaction are mutually exclusive, so they may write the same key. As in etcd, a
+/// delete in a nested transaction conflicts with puts in later nested transactions and in the branch itself, but not
+/// with puts in earlier nested transactions.
 fn branch_footprint(ops: &[pb::RequestOp]) -> Result<Footprint, RequestError> {
     let mut footprint = Footprint::default();
     for op in ops {
@@ -153,7 +156,8 @@ fn branch_footprint(ops: &[pb::RequestOp]) -> Result<Footprint, RequestError> {
 }
 
 impl Footprint {
-    /// Adds a put; `excluded` are the puts of a branch that cannot run together with this one's.
+    /// Adds a put, or fails if it conflicts with another write. `excluded` holds the puts of a mutually exclusive
+    /// branch, which do not conflict.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
         let other_branch = excluded.is_some_and(|puts| puts.contains(key));
         if self.deletes.contains(key) || (self.puts.contains(key) && !other_branch) {
@@ -164,14 +168,14 @@ impl Footprint {
     }
 }
 
-/// A union of deleted ranges: disjoint intervals by their first key, each with the first key after it.
+/// A union of deleted key ranges, stored as disjoint intervals that map the start key to the exclusive end key.
 #[derive(Default)]
 struct Deletes(BTreeMap<Bytes, Bytes>);
 
 impl Deletes {
-    /// Adds a range as the wire spells it. An end of one zero byte, which means everything from the key on, is taken
-    /// literally as in etcd: it ends before the key, and the range counts for nothing. So `delete everything, then put`
-    /// is one transaction.
+    /// Adds a range in its wire form. A `range_end` of one zero byte normally means "all keys from `key` on". As in
+    /// etcd, it is taken literally here, so the range is empty. A transaction may therefore delete everything and then
+    /// put keys.
     fn add(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() {
             successor(key)
@@ -189,9 +193,9 @@ impl Deletes {
 
     fn insert(&mut self, mut start: Bytes, mut end: Bytes) {
         if end <= start {
-            return; // Holds no key.
+            return; // The range is empty.
         }
-        // Whatever overlaps the new interval starts before its end; the last of those reaches furthest.
+        // Every overlapping interval starts before the new one ends. The last such interval extends furthest.
         while let Some((known, known_end)) = self.0.range::<Bytes, _>(..&end).next_back() {
             if *known_end < start {
                 break;
@@ -210,7 +214,7 @@ impl Deletes {
     }
 }
 
-/// The smallest key above `key`.
+/// Returns the smallest key that is greater than `key`.
 fn successor(key: &Bytes) -> Bytes {
     let mut next = Vec::with_capacity(key.len() + 1);
     next.extend_from_slice(key);

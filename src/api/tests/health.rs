@@ -1,4 +1,4 @@
-//! gRPC's health service, and the metrics, of members in a simulation.
+//! Tests of the gRPC health service and the metrics of simulated members.
 
 use super::http::ask;
 use super::world::{World, refusal, simulate};
@@ -28,7 +28,7 @@ fn the_server_as_a_whole_serves_and_nothing_else_is_known() {
     simulate(1, None, |world| async move {
         world.guard().await;
         let mut health = client(&world, 1);
-        // Whoever asks has no token.
+        // The health client sends no token.
         let answer = health.check(question("")).await.unwrap().into_inner();
         assert_eq!(answer.status(), Serving);
         let unknown = health.check(question("etcdserverpb.KV")).await;
@@ -56,7 +56,7 @@ fn a_member_that_defragments_says_that_it_does_not_serve() {
     });
 }
 
-/// The value that stands behind `name`, labels included.
+/// Returns the value of the metric `name`, which includes its labels, from member `at`.
 async fn metric(at: usize, name: &str) -> f64 {
     let (status, text) = ask(at, "/metrics").await;
     assert_eq!(status, 200);

@@ -1,4 +1,4 @@
-//! What a member answers over HTTP/1.1, on the port of gRPC.
+//! Tests of HTTP/1.1 requests to a member's gRPC port.
 
 use super::world::simulate;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-/// Status and body of the answer to one request; the connection ends with it.
+/// Sends one GET request to member `at` on a new connection, and returns the status and body of the response.
 pub(super) async fn ask(at: usize, target: &str) -> (u16, String) {
     let address = format!("10.0.0.{}:2379", at + 1);
     let mut stream = TcpStream::connect(&address).await.unwrap();
@@ -31,7 +31,7 @@ fn a_member_that_is_cut_off_is_alive_and_not_ready() {
             assert_eq!(ask(at, "/readyz").await, (200, "ok\n".to_owned()));
         }
         world.isolate(1);
-        // It leads no more, and knows of nobody who does.
+        // Wait until the member has no leader. If it was the leader, it steps down.
         sleep(Duration::from_secs(5)).await;
         let lost = r#"{"health":"false","reason":"RAFT NO LEADER"}"#;
         assert_eq!(ask(1, "/health").await, (503, lost.to_owned()));

@@ -1,4 +1,4 @@
-//! Leases as clients see them: kept alive at any member, ended by whichever member leads.
+//! Tests of leases: any member accepts renewals, and the current leader revokes expired leases.
 
 use super::world::{Client, World, refusal, simulate};
 use crate::pb::etcdserverpb as pb;
@@ -18,7 +18,7 @@ impl Client {
         Ok(answer.into_inner())
     }
 
-    /// What the lease has left, by one message of a stream of its own.
+    /// Renews a lease once on a new keep-alive stream, and returns its TTL.
     async fn keep_alive(&self, id: i64) -> Result<i64, tonic::Status> {
         let messages = tokio_stream::iter([pb::LeaseKeepAliveRequest { id }]);
         let request = self.signed(messages);
@@ -52,7 +52,7 @@ impl Client {
 fn a_lease_lives_while_it_is_kept_alive_and_takes_its_keys_with_it() {
     simulate(1, None, |world: World| async move {
         world.guard().await;
-        // No token outlives the story, and every member is asked.
+        // Create one logged-in client per member, so that the test uses every member.
         let mut clients = Vec::new();
         for at in 0..3 {
             let token = world.client(at).login("alice", "alicepw").await.unwrap();
@@ -89,7 +89,7 @@ fn whoever_leads_next_ends_what_is_due() {
             let root = world.guard().await;
             root.grant(7, 5).await.unwrap();
             root.put_leased("leased", 7).await.unwrap();
-            // One of them leads; each is cut off for longer than an election takes.
+            // One of the members is the leader. Each is isolated for longer than an election takes.
             for at in 0..3 {
                 world.isolate(at);
                 sleep(Duration::from_secs(4)).await;

@@ -1,4 +1,4 @@
-//! Tokens' lifetimes as clients see them: any call on any member counts as a use.
+//! Tests of simple token expiry. Any call on any member counts as a use of the token.
 
 use super::world::{World, refusal, simulate_with};
 use crate::planted::Bug;
@@ -7,12 +7,13 @@ use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// A half more than a token may be idle.
+/// An idle time of over 1.5 times the token TTL, after which a token must have expired.
 const TOO_LONG: Duration = Duration::from_millis(3_200);
 
 const INVALID: Option<(i32, &str)> = Some((16, "etcdserver: invalid auth token"));
 
-/// Uses one token for five lifetimes, in turn on all members, and leaves another one idle; says whether that still works.
+/// Uses one token on all members in turn for about five TTLs, and leaves a second token idle. Returns whether the idle
+/// token still works.
 async fn idle_token_works(world: World) -> bool {
     world.guard().await;
     let used = world.client(0).login("alice", "alicepw").await.unwrap();
@@ -49,7 +50,7 @@ fn a_refused_call_is_a_use_too() {
         let root = world.guard().await;
         let token = world.client(0).login("alice", "alicepw").await.unwrap();
         let alice = world.client(1).with("token", &token);
-        // Nobody keeps root's token alive meanwhile.
+        // Root's token stays idle during this loop.
         for _ in 0..4 {
             sleep(TTL * 4 / 5).await;
             let refused = alice.change_hash("nobody", "hash").await;

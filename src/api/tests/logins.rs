@@ -1,4 +1,4 @@
-//! Logins: the race with a password change, its planted bugs, the limit on rounds.
+//! Tests of logins: the race with a password change, the planted bugs in that race, and the retry limit.
 
 use super::world::{refusal, simulate};
 use crate::planted::Bug;
@@ -10,18 +10,18 @@ const AUTH_FAILED: (i32, &str) = (
     "etcdserver: authentication failed, invalid user ID or password",
 );
 
-/// How a login with the old password ended that ran while the password was being changed.
+/// Outcome of a login with the old password that races with a password change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Race {
-    /// No token.
+    /// The login failed and no token was issued.
     Refused,
-    /// A token that was dead once the change was acknowledged.
+    /// A token was issued, but it was invalid once the change was acknowledged.
     IssuedAndDropped,
-    /// A token that outlived the change: what must not be.
+    /// A token was issued and stayed valid after the change. This is a violation.
     Survived,
 }
 
-/// Changes a password while a login with the old one is under way.
+/// Changes a password while a login with the old password is in progress. The seed sets the login's start time.
 fn race(seed: u64, bug: Option<Bug>) -> Race {
     simulate(seed, bug, move |world| async move {
         let root = world.guard().await;
@@ -32,8 +32,8 @@ fn race(seed: u64, bug: Option<Bug>) -> Race {
                 client.login("alice", "alicepw").await
             }
         });
-        // Hashing takes as long as comparing: the first logins are done before the change, the last ones begin before it
-        // and end after it.
+        // Hashing takes as long as verifying. Logins with low seeds finish before the change, and those with high seeds
+        // begin before it and finish after it.
         sleep(Duration::from_millis(60)).await;
         root.change_password("alice", "newpw").await.unwrap();
         let Ok(token) = login.await.unwrap() else {
@@ -82,7 +82,8 @@ fn a_password_that_becomes_right_during_its_comparison_is_compared_again() {
         simulate(seed, None, |world| async move {
             let root = world.guard().await;
             let change = tokio::spawn(async move { root.change_password("alice", "newpw").await });
-            // The new hash is stored 80 to 120 ms after the call; the comparison with the old one begins before that.
+            // The new hash is stored 80 to 120 ms after the call. The login starts to verify against the old hash
+            // before that.
             sleep(Duration::from_millis(60)).await;
             world.client(1).login("alice", "newpw").await.unwrap();
             change.await.unwrap().unwrap();
@@ -122,18 +123,19 @@ fn a_login_gives_up_on_a_user_that_never_rests() {
         let login = world.client(1).login("alice", "alicepw").await;
         assert_eq!(refusal(&login), Some((14, "etcdserver: request timed out")));
         restless.abort();
-        // Nobody else was disturbed, and now that it rests the user can log in.
+        // Other users are unaffected, and the user can log in once the password stops changing.
         world.client(1).login("root", "rootpw").await.unwrap();
         world.client(1).login("alice", "alicepw").await.unwrap();
     });
 }
 
-/// Logs in with a new password at a member that has not heard of it yet, but is about to.
+/// Logs in with a new password on an isolated member that has not applied the change. The member is reconnected during
+/// the login.
 fn login_at_a_laggard(bug: Option<Bug>) -> Result<String, tonic::Status> {
     simulate(3, bug, |world| async move {
         let root = world.guard().await;
         world.isolate(2);
-        // The leader may be the one that is cut off.
+        // Retry, because the isolated member may have been the leader.
         while root.change_password("alice", "newpw").await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }

@@ -1,5 +1,5 @@
-//! Stories about whole members in a simulation, told through their gRPC services: the races that real time would hit
-//! once in a thousand runs.
+//! Tests of complete members in a simulation, driven through their gRPC services. They reproduce races that would occur
+//! only rarely in real time.
 
 #![expect(clippy::unwrap_used, reason = "a story that cannot go on fails")]
 

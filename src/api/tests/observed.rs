@@ -1,4 +1,4 @@
-//! What the api tells an observer about each call.
+//! Tests of the events that the API reports to the observer for each call.
 
 use super::world::simulate;
 

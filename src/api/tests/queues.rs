@@ -1,4 +1,4 @@
-//! Who waits for a lock, for how long, and what is left of whoever does not.
+//! Tests of the Lock service: long waits, cancellation, retries and loss of permission.
 
 use super::world::{Client, World, refusal, simulate_with};
 use crate::pb::authpb::{Permission, permission};
@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-/// Far less than anybody here waits.
+/// Token TTL for these tests. It is much shorter than the lock waits, so tokens expire while clients wait.
 const TOKEN_TTL: Duration = Duration::from_secs(5);
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ async fn lock(client: &Client, lease: i64) -> Result<LockResponse, Status> {
     Ok(service.lock(request).await?.into_inner())
 }
 
-/// Somebody who waits from here on.
+/// Starts a `Lock` call in the background and asserts that it blocks.
 async fn waiting(client: &Client, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
     let client = client.clone();
     let waiting = tokio::spawn(async move { lock(&client, lease).await });
@@ -45,7 +45,7 @@ async fn grant(client: &Client, id: i64) {
     service.lease_grant(request).await.unwrap();
 }
 
-/// How many wait or hold.
+/// Returns the number of keys in the lock's queue, counting the holder and all waiters.
 async fn places(client: &Client) -> i64 {
     let request = client.signed(pb::RangeRequest {
         key: "q/".into(),
@@ -57,7 +57,7 @@ async fn places(client: &Client) -> i64 {
     service.range(request).await.unwrap().into_inner().count
 }
 
-/// `root` at the first member, and `bob` at the second, who may lock `q` and nothing else.
+/// Enables auth and returns clients for `root` on member 0 and `bob` on member 1. `bob` may only use the lock `q`.
 async fn guard(world: &World) -> (Client, Client) {
     let root = world.guard().await;
     let mut auth = root.auth();
@@ -93,7 +93,7 @@ async fn bob(world: &World) -> Client {
     client.with("token", &token)
 }
 
-/// A new login, since the old one's token has ended.
+/// Logs in as `root` again, for use after the earlier token has expired.
 async fn root(world: &World) -> Client {
     let client = world.client(0);
     let token = client.login("root", "rootpw").await.unwrap();
@@ -113,7 +113,7 @@ fn a_client_waits_for_longer_than_its_token_and_its_lease_live() {
         unlock(&admin, held).await;
         let got = timeout(SECOND, waits).await.unwrap().unwrap().unwrap();
         let next = waiting(&admin, 7).await;
-        // Nobody renews the lease any more, so the lock ends with it.
+        // The implicit lease is no longer renewed, so the lock is released when it expires.
         let next = timeout(90 * SECOND, next).await.unwrap().unwrap().unwrap();
         assert_ne!(got.key, next.key);
         assert_eq!(places(&root(&world).await).await, 1);
@@ -131,7 +131,7 @@ fn who_gives_up_leaves_no_key_behind() {
         let gives_up = [waiting(&bob, 0).await, waiting(&bob, 8).await];
         assert_eq!(places(&admin).await, 3);
         sleep(20 * SECOND).await;
-        // Their tokens have ended, and the members cannot agree on anything when they go.
+        // The waiters' tokens have expired, and their member has no quorum when they cancel.
         world.isolate(1);
         for waits in gives_up {
             waits.abort();
@@ -156,10 +156,10 @@ fn who_asks_again_keeps_the_place() {
         let held = lock(&admin, 7).await.unwrap();
         let first = waiting(&bob, 8).await;
         let behind = waiting(&admin, 0).await;
-        // The first member to hear of it cannot delete the key before the client asks another one.
+        // Isolate the waiter's member, so that it cannot delete the key before the client retries on another member.
         world.isolate(1);
         first.abort();
-        // The others may have to elect a leader.
+        // The remaining members may need to elect a leader.
         sleep(5 * SECOND).await;
         let elsewhere = world.client(2);
         let token = elsewhere.login("bob", "bobpw").await.unwrap();
@@ -197,7 +197,7 @@ fn who_may_not_wait_any_more_is_told_so() {
         let expired = Some((2, "mutex: session is expired".to_owned()));
         assert_eq!(told(waits).await, expired);
 
-        // Reading is not enough to go on.
+        // Read permission alone is not enough to keep waiting.
         let waits = waiting(&client, 0).await;
         let less = pb::AuthRoleGrantPermissionRequest {
             name: "locker".to_owned(),

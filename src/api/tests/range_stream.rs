@@ -1,4 +1,4 @@
-//! Answers in parts.
+//! Tests of the `RangeStream` RPC.
 
 use super::world::{Client, refusal, simulate};
 use crate::pb::etcdserverpb as pb;
@@ -15,7 +15,7 @@ async fn open(
     Ok(answer.into_inner())
 }
 
-/// The next part; `None` at the end.
+/// Returns the next chunk, or `None` at the end of the stream.
 async fn part(parts: &mut Streaming<pb::RangeStreamResponse>) -> Option<pb::RangeResponse> {
     let part = parts.message().await.unwrap()?;
     Some(part.range_response.unwrap())
@@ -55,7 +55,7 @@ fn the_parts_are_one_answer_whatever_is_written_meanwhile() {
             let whole = kv.range(root.signed(message.clone())).await.unwrap();
             let mut parts = open(&root, &message).await.unwrap();
             let mut all = part(&mut parts).await.unwrap();
-            // Nothing of this is in the answer.
+            // These writes must not appear in the stream.
             root.set("k00", &value).await.unwrap();
             root.set("k31", "late").await.unwrap();
             let mut count = 1;

@@ -1,4 +1,4 @@
-//! Tokens on members that lag, and the limit on calls that wait for them.
+//! Tests of tokens on lagging members, and of the limit on calls that wait for such a member to catch up.
 
 use super::world::{refusal, simulate};
 use crate::api::service::TOKEN_WAITERS_MAX;
@@ -11,7 +11,7 @@ fn a_lagging_member_waits_for_a_tokens_login() {
         simulate(seed, None, |world| async move {
             world.guard().await;
             world.isolate(2);
-            // The leader may be the one that is cut off.
+            // Retry, because the isolated member may have been the leader.
             let token = loop {
                 match world.client(0).login("alice", "alicepw").await {
                     Ok(token) => break token,
@@ -60,7 +60,7 @@ fn only_so_many_calls_wait_for_a_login() {
         world.guard().await;
         world.isolate(2);
         let mut calls = Vec::new();
-        // A connection carries a thousand calls at a time.
+        // Use several connections, because each carries at most a thousand concurrent calls.
         for _ in 0..3 {
             let client = world.client(2).with("token", "aaaaaaaaaaaaaaaa.1000000");
             for _ in 0..TOKEN_WAITERS_MAX / 2 {

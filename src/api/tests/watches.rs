@@ -1,4 +1,4 @@
-//! Watches as clients see them: what they tell, and when they end.
+//! Tests of watches: the events that they deliver and the conditions that end them.
 
 use super::world::{Client, World, refusal, simulate};
 use crate::pb::authpb::{Permission, permission};
@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
-/// A stream of watches.
+/// Client side of one watch stream.
 struct Watcher {
     messages: mpsc::Sender<pb::WatchRequest>,
     answers: tonic::Streaming<pb::WatchResponse>,
@@ -47,7 +47,8 @@ impl Watcher {
         answer.expect("an answer in time").unwrap().unwrap()
     }
 
-    /// The next changes, as `key=value`, `-key` for a deletion, with the previous value behind a slash.
+    /// Returns the next `count` events, as `key=value` for a put and `-key` for a delete. A previous value is appended
+    /// after a slash.
     async fn changes(&mut self, count: usize) -> Vec<String> {
         let mut changes = Vec::new();
         while changes.len() < count {
@@ -69,7 +70,7 @@ impl Watcher {
         changes
     }
 
-    /// Nothing comes for a while.
+    /// Asserts that no response arrives for two seconds.
     async fn is_quiet(&mut self) {
         let answer = timeout(Duration::from_secs(2), self.answers.message()).await;
         assert!(answer.is_err(), "{answer:?}");
@@ -100,14 +101,14 @@ fn who_has_nothing_more_to_ask_still_listens() {
         let root = world.guard().await;
         let mut watcher = Watcher::open(&root).await;
         watcher.create(prefix("k", "l")).await;
-        // The client's side of the stream ends.
+        // Half-close the stream.
         watcher.messages = mpsc::channel(1).0;
         for value in ["1", "2"] {
             root.set("k", value).await.unwrap();
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         assert_eq!(watcher.changes(2).await, ["k=1", "k=2/1"]);
-        // Without a watch there is nothing that could come.
+        // A half-closed stream without watches ends, because it can never get a response.
         let mut idle = Watcher::open(&root).await;
         idle.messages = mpsc::channel(1).0;
         let end = timeout(Duration::from_secs(1), idle.answers.message()).await;
@@ -129,7 +130,7 @@ fn a_watch_tells_every_change_once_and_in_order_from_the_past_on() {
         delete(&root, "k1").await;
         let told = ["k1=1", "k1=2/1", "-k1/2"];
         assert_eq!(watcher.changes(3).await, told);
-        // Another one on the same stream reads the past, then goes on.
+        // A second watch on the same stream replays past events and then continues with live ones.
         let past = pb::WatchCreateRequest {
             start_revision: start,
             ..prefix("k", "l")
@@ -154,7 +155,7 @@ fn a_watch_tells_every_change_once_and_in_order_from_the_past_on() {
     });
 }
 
-/// Lets `bob` read `k` to `l`.
+/// Creates the user `bob` with read permission on the range from `k` to `l`, and returns a logged-in client.
 async fn admit_bob(world: &World, root: &Client) -> Client {
     let add = pb::AuthUserAddRequest {
         name: "bob".to_owned(),
@@ -194,7 +195,8 @@ fn a_denied_watch_leaves_the_others_of_its_stream_alone() {
         let bob = admit_bob(&world, &root).await;
         let mut watcher = Watcher::open(&bob).await;
         assert_eq!(watcher.create(prefix("k1", "")).await.watch_id, 0);
-        // Neither what lies beside nor an open end, which is not the key alone.
+        // Ranges that reach outside the permitted one are denied. That includes an open-ended range, which covers more
+        // than its first key.
         for (key, end) in [("k", "m"), ("k", "\0"), ("x", ""), ("", "")] {
             let denied = watcher.create(prefix(key, end)).await;
             assert_eq!((denied.watch_id, denied.canceled), (-1, true));
@@ -228,7 +230,7 @@ fn a_right_that_is_taken_away_ends_the_watch_there_and_only_that() {
         assert_eq!(ended.cancel_reason, DENIED);
         of_bob.is_quiet().await;
         assert_eq!(of_root.changes(2).await, ["k1=1", "k1=2/1"]);
-        // A changed password ends what was opened under the old one.
+        // A password change cancels the watches that were opened with the old password.
         let token = world.client(2).login("alice", "alicepw").await.unwrap();
         let mut of_alice = Watcher::open(&world.client(2).with("token", &token)).await;
         of_alice.create(prefix("k", "l")).await;
@@ -238,7 +240,7 @@ fn a_right_that_is_taken_away_ends_the_watch_there_and_only_that() {
             ended.cancel_reason,
             "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
         );
-        // A user that is gone has no rights, and no login that would bring them back.
+        // A deleted user gets a permission error, because logging in again would not help.
         let token = world.client(2).login("alice", "new").await.unwrap();
         let mut of_alice = Watcher::open(&world.client(2).with("token", &token)).await;
         of_alice.create(prefix("k", "l")).await;
@@ -271,7 +273,7 @@ fn a_watch_is_refused_in_etcds_words() {
                 from(0),
                 "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
             ),
-            // Whoever asks.
+            // A negative start revision is rejected before the caller is checked.
             (
                 &nobody,
                 from(-1),
@@ -287,7 +289,7 @@ fn a_watch_is_refused_in_etcds_words() {
     });
 }
 
-/// `clientv3.WithRequireLeader`.
+/// Covers the behaviour that `clientv3.WithRequireLeader` relies on.
 #[test]
 fn whoever_needs_a_leader_gets_nothing_from_a_member_without_one() {
     simulate(1, None, |world| async move {
@@ -307,7 +309,7 @@ fn whoever_needs_a_leader_gets_nothing_from_a_member_without_one() {
         let no_leader = Some((14, "etcdserver: no leader"));
         assert_eq!(refusal(&ended.expect("it ends in time")), no_leader);
         patient.is_quiet().await;
-        // What the member knows, it tells whoever does not mind.
+        // Clients that do not require a leader can still read the member's local state.
         plain.get("foo", true).await.unwrap();
         assert_eq!(refusal(&led.get("foo", true).await), no_leader);
         let mut watch = WatchClient::new(led.channel.clone());

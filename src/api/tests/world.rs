@@ -1,4 +1,4 @@
-//! A simulated cluster of complete members, and a client on a machine of its own.
+//! Test harness: a simulated cluster of three complete members, and a client on a separate machine.
 
 use crate::config::{
     COMPARISONS, Config, Extras, Member, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
@@ -21,10 +21,11 @@ use tonic::{Request, Status};
 
 const TOKEN: &str = "cluster";
 
-/// How long a call may take: longer than a member allows itself, so that it is the member that answers.
+/// Client-side timeout of a call. It is longer than the member's own request timeout, so that the member's error
+/// arrives first.
 const LIMIT: Duration = Duration::from_secs(12);
 
-/// Runs `story` against three members, with `bug` switched on.
+/// Runs a test against a simulated cluster of three members, with the planted `bug` enabled.
 pub(super) fn simulate<T, F, Fut>(seed: u64, bug: Option<Bug>, story: F) -> T
 where
     T: Send + 'static,
@@ -34,7 +35,7 @@ where
     simulate_with(TOKEN_TTL, seed, bug, story)
 }
 
-/// The same with members whose tokens live for `token_ttl`.
+/// Runs a test against a simulated cluster of three members whose simple tokens have the TTL `token_ttl`.
 pub(super) fn simulate_with<T, F, Fut>(
     token_ttl: Duration,
     seed: u64,
@@ -54,14 +55,14 @@ where
     })
 }
 
-/// Three members, numbered from 0.
+/// A simulated cluster of three members, numbered from 0.
 pub(super) struct World {
     machines: Vec<NodeHandle>,
-    /// What the members told: `proposed` or `served`, and the client's request id.
+    /// The observer events that the members have reported.
     pub(super) told: Arc<Told>,
 }
 
-/// Remembers what members say about calls.
+/// Observer that records, for each call, whether it was `proposed` or `served`, with the client's request id.
 #[derive(Default)]
 pub(super) struct Told(Mutex<Vec<(&'static str, String)>>);
 
@@ -149,7 +150,7 @@ impl World {
         }
     }
 
-    /// A new connection to one member, without credentials.
+    /// Opens a new connection to member `at`, without credentials.
     pub(super) fn client(&self, at: usize) -> Client {
         let channel = Channel::new(format!("10.0.0.{}:2379", at + 1), ChannelOptions::default());
         Client {
@@ -158,12 +159,12 @@ impl World {
         }
     }
 
-    /// Cuts the member off from the others, not from clients.
+    /// Partitions member `at` from its peers. Clients can still reach it.
     pub(super) fn isolate(&self, at: usize) {
         self.for_others(at, |one, other| NetSim::current().clog_link(one, other));
     }
 
-    /// Undoes [`World::isolate`].
+    /// Reconnects a member that [`World::isolate`] partitioned.
     pub(super) fn heal(&self, at: usize) {
         self.for_others(at, |one, other| NetSim::current().unclog_link(one, other));
     }
@@ -181,7 +182,8 @@ impl World {
         }
     }
 
-    /// Users `root` and `alice` (who may do everything with `foo`), auth on; gives root's client at member 0.
+    /// Writes the key `foo`, creates the users `root` and `alice` with the root role, and enables auth. Returns a
+    /// client that is logged in as `root` on member 0.
     pub(super) async fn guard(&self) -> Client {
         let client = self.client(0);
         let start = Instant::now();
@@ -199,7 +201,7 @@ impl World {
                 ..Default::default()
             };
             client.auth().user_add(client.signed(add)).await.unwrap();
-            // Whoever holds role root may do everything; it need not exist.
+            // The root role grants every permission and does not have to be created first.
             let grant = pb::AuthUserGrantRoleRequest {
                 user: name.to_owned(),
                 role: "root".to_owned(),
@@ -220,7 +222,7 @@ impl World {
     }
 }
 
-/// One connection, and what is sent along with each call.
+/// A test client: one connection and the metadata that is sent with each call.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) channel: Channel,
@@ -228,7 +230,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// The same connection, with this metadata instead.
+    /// Returns a client on the same connection that sends only the given metadata entry.
     pub(super) fn with(&self, key: &'static str, value: &str) -> Client {
         Client {
             channel: self.channel.clone(),
@@ -236,7 +238,7 @@ impl Client {
         }
     }
 
-    /// The same connection, with this metadata as well.
+    /// Adds a metadata entry to those that this client sends.
     pub(super) fn and(mut self, key: &'static str, value: &str) -> Client {
         self.metadata.push((key, value.to_owned()));
         self
@@ -276,7 +278,7 @@ impl Client {
             .map(|_| ())
     }
 
-    /// Sends a hash, which costs the member no time.
+    /// Changes a password by sending a ready-made hash, so that the member spends no time hashing.
     pub(super) async fn change_hash(&self, name: &str, hash: &str) -> Result<(), Status> {
         use base64::Engine as _;
         let request = pb::AuthUserChangePasswordRequest {
@@ -320,7 +322,7 @@ impl Client {
     }
 }
 
-/// Code number and text of a refusal.
+/// Returns the gRPC code number and message of a failed call, or `None` if it succeeded.
 pub(super) fn refusal<T>(answer: &Result<T, Status>) -> Option<(i32, &str)> {
     answer
         .as_ref()

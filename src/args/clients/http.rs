@@ -1,11 +1,11 @@
-//! Flags about what is answered without gRPC.
+//! Flags for the plain HTTP (non-gRPC) endpoints.
 
 use crate::args::error::ArgsError;
 use crate::args::url::{HttpUrl, addresses, joined};
 use clap::ValueEnum;
 use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
 
-/// What is answered over HTTP, and where.
+/// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct HttpArgs {
     /// URLs for HTTP requests, comma-separated; --listen-client-urls then serve only gRPC [default: they serve both].
@@ -26,12 +26,12 @@ pub(in crate::args) struct HttpArgs {
     )]
     listen_metrics_urls: Vec<HttpUrl>,
 
-    /// Answer etcd's calls as JSON, at `/v3/`.
+    /// Serve the v3 API as JSON at `/v3/`.
     #[arg(long, env = "ETCD_ENABLE_GRPC_GATEWAY", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_grpc_gateway: bool,
 
-    /// Answer etcd's v2 API as well: its keys and users are not those of v3.
+    /// Also serve etcd's v2 API, whose keys and users are separate from those of v3.
     #[arg(long, env = "ETCD_ENABLE_V2", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_v2: bool,
@@ -67,20 +67,21 @@ pub(in crate::args) struct HttpArgs {
     host_whitelist: Vec<String>,
 }
 
-/// Where it is decided what users of the v2 API may do.
+/// Value of `--v2-auth`: the point at which the permissions of v2 requests are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum V2AuthArg {
-    /// At the request's place in the log.
+    /// Check at the request's position in the log.
     Apply,
-    /// At the member that takes the request.
+    /// Check on the member that receives the request.
     Receiver,
 }
 
 impl HttpArgs {
-    /// What was asked for. `secured` says whether there are certificates for clients.
+    /// Returns the HTTP settings that the flags select. `secured` says whether the member has a certificate for client
+    /// connections.
     ///
     /// # Errors
-    /// URLs that cannot be listened at.
+    /// Returns an error if a URL is not a valid listen address, or uses `https://` without such a certificate.
     pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
         let places = |flag, urls: &[HttpUrl]| {
             if !secured && urls.iter().any(|url| url.secure) {
@@ -105,7 +106,7 @@ impl HttpArgs {
             V2AuthArg::Apply => V2Auth::Apply,
             V2AuthArg::Receiver => V2Auth::Receiver,
         });
-        // An empty list has everybody in it, as in etcd.
+        // As in etcd, an empty list allows everything.
         let given = |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
         rules.origins = given(&self.cors);
         rules.hosts = given(&self.host_whitelist);

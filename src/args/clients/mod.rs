@@ -1,4 +1,4 @@
-//! Flags about connections of clients.
+//! Flags for client connections.
 
 pub(super) mod http;
 pub(super) mod observation;
@@ -7,10 +7,10 @@ use super::duration::duration;
 use gatehouse::config::{CLIENT_RULES, ClientRules};
 use std::time::Duration;
 
-/// What a client may do with its connections, and when one counts as gone.
+/// Flags for the stream limit and the keep-alive pings of client connections.
 #[derive(clap::Args, Debug)]
 pub(super) struct ClientArgs {
-    /// Most open calls of one connection; further calls wait in the client.
+    /// Maximum number of concurrent calls on one connection; further calls wait in the client.
     #[arg(long, env = "ETCD_MAX_CONCURRENT_STREAMS", value_name = "COUNT", default_value_t = CLIENT_RULES.calls_max,
           value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: u32,
@@ -19,13 +19,13 @@ pub(super) struct ClientArgs {
     #[arg(long, env = "ETCD_GRPC_KEEPALIVE_INTERVAL", value_name = "TIME", default_value = "10s", value_parser = duration)]
     grpc_keepalive_interval: Duration,
 
-    /// How long the server waits for the answer to a ping before it closes the connection; 0s for ever.
+    /// Time that the server waits for the answer to a ping before it closes the connection; 0s for no limit.
     #[arg(long, env = "ETCD_GRPC_KEEPALIVE_TIMEOUT", value_name = "TIME", default_value = "20s", value_parser = duration)]
     grpc_keepalive_timeout: Duration,
 }
 
 impl ClientArgs {
-    /// What was asked for, or the defaults.
+    /// Returns the client connection settings that the flags select.
     pub(super) fn rules(&self) -> ClientRules {
         let (interval, timeout) = (self.grpc_keepalive_interval, self.grpc_keepalive_timeout);
         let has_pings = !interval.is_zero() && !timeout.is_zero();

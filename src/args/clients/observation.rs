@@ -1,9 +1,9 @@
-//! Flags about what a member tells those who watch over it.
+//! Flags for metrics and health reporting.
 
 use clap::ValueEnum;
 use gatehouse::config::Extras;
 
-/// What is told besides logs.
+/// Flags that set the detail of metrics and the health status during defragmentation.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct ObservationArgs {
     /// Detail of `/metrics`: `extensive` adds histograms of call durations.
@@ -16,17 +16,17 @@ pub(in crate::args) struct ObservationArgs {
     experimental_stop_grpc_service_on_defrag: bool,
 }
 
-/// How much the metrics tell.
+/// Value of `--metrics`: the level of detail of `/metrics`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Extent {
     /// All metrics except call durations.
     Basic,
-    /// Also call durations.
+    /// All metrics, including call durations.
     Extensive,
 }
 
 impl ObservationArgs {
-    /// Puts what was asked for, or the defaults, into `extras`.
+    /// Writes the monitoring settings that the flags select into `extras`.
     pub(in crate::args) fn add_to(&self, extras: &mut Extras) {
         extras.times_calls = self.metrics == Extent::Extensive;
         extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;

@@ -1,4 +1,4 @@
-//! What the program does with backups.
+//! Flags of the `snapshot` and `restore` subcommands.
 
 use crate::args::cluster::ClusterArgs;
 use crate::args::error::ArgsError;
@@ -7,66 +7,66 @@ use clap::{Subcommand, ValueEnum};
 use gatehouse::node::NewMember;
 use std::path::PathBuf;
 
-/// What to do with a backup.
+/// A subcommand of `gatehouse snapshot`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Makes a backup from a stopped member's data, also if its cluster has lost its majority.
+    /// Makes a backup from a stopped member's data, even if its cluster has lost its quorum.
     Save(SaveArgs),
     /// Checks a backup or an etcd snapshot, and shows its hash, revision, number of keys and size.
     Status {
-        /// The backup.
+        /// Path of the backup file.
         file: PathBuf,
-        /// Form of the answer.
+        /// Output format.
         #[arg(short, long, value_name = "FORMAT", default_value = "simple")]
         write_out: StatusFormat,
     },
 }
 
-/// A stopped member, and the backup that is to be.
+/// Arguments of `gatehouse snapshot save`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct SaveArgs {
-    /// The backup.
+    /// Path of the backup file to create.
     pub(crate) file: PathBuf,
     /// Data directory of the stopped member.
     #[arg(long, env = "ETCD_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
 }
 
-/// Form of a status.
+/// Output format of `gatehouse snapshot status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum StatusFormat {
-    /// One line for people.
+    /// One human-readable line.
     Simple,
     /// JSON with etcd's field names.
     Json,
-    /// Etcd's table.
+    /// A table in etcd's layout.
     Table,
 }
 
-/// A backup and the member that is to be.
+/// Arguments of `gatehouse restore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// The backup.
+    /// Path of the backup file to restore.
     file: PathBuf,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
-/// What a restore needs, validated.
+/// Validated settings of `gatehouse restore`.
 pub(crate) struct Restore {
-    /// The backup.
+    /// Path of the backup file to restore.
     pub(crate) file: PathBuf,
-    /// Where the member's data is to lie.
+    /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
-    /// Whose it is to be.
+    /// Ids and initial cluster of the restored member.
     pub(crate) member: NewMember,
 }
 
 impl RestoreArgs {
-    /// What the restore needs, from what was typed.
+    /// Validates the flags and builds the settings for the restore.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self) -> Result<Restore, ArgsError> {
         self.cluster.name()?;
         let members = self.cluster.members()?;

@@ -7,10 +7,10 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// What every key begins with that says how far a copy is, unless `--position` names one.
+/// Prefix of the default key in which a mirror stores its position. `--position` overrides that key.
 pub(crate) const POSITION: &str = "gatehouse-mirror/";
 
-/// Two clusters, and what is copied.
+/// Arguments of `gatehouse mirror`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct MirrorArgs {
     /// Endpoints of the source cluster, comma-separated.
@@ -57,7 +57,7 @@ pub(crate) struct MirrorArgs {
     /// Client certificate for --from.
     #[arg(long, value_name = "FILE", requires = "from_key")]
     from_cert: Option<PathBuf>,
-    /// Its private key.
+    /// Private key for --from-cert.
     #[arg(long, value_name = "FILE", requires = "from_cert")]
     from_key: Option<PathBuf>,
     /// CA certificates that verify the members of --to.
@@ -66,26 +66,27 @@ pub(crate) struct MirrorArgs {
     /// Client certificate for --to.
     #[arg(long, value_name = "FILE", requires = "to_key")]
     to_cert: Option<PathBuf>,
-    /// Its private key.
+    /// Private key for --to-cert.
     #[arg(long, value_name = "FILE", requires = "to_cert")]
     to_key: Option<PathBuf>,
-    /// Start although --to already has such keys: delete those that --from does not have, and overwrite those that differ.
+    /// Start even if --to already has keys with the prefix: delete those that --from does not have, and overwrite those
+    /// that differ.
     #[arg(long)]
     overwrite: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,
-    /// Most operations in one transaction: no more than --to allows.
+    /// Maximum number of operations in one transaction; must not exceed the limit of --to.
     #[arg(long, value_name = "COUNT", default_value_t = 128, value_parser = clap::value_parser!(u16).range(2..))]
     max_txn_ops: u16,
 }
 
-/// Who somebody is.
+/// User name and password with which the mirror logs in to a cluster.
 #[derive(Clone)]
 pub(crate) struct Login {
-    /// Its name.
+    /// The user name.
     pub(crate) name: String,
-    /// Its password, which nothing prints.
+    /// The password. It is omitted from `Debug` output.
     pub(crate) password: Option<String>,
 }
 
@@ -98,7 +99,7 @@ impl fmt::Debug for Login {
 }
 
 impl FromStr for Login {
-    /// An error would repeat the password.
+    /// Parsing never fails, because clap's error message would print the password.
     type Err = Infallible;
 
     fn from_str(text: &str) -> Result<Login, Infallible> {
@@ -113,54 +114,54 @@ impl FromStr for Login {
     }
 }
 
-/// How one of the clusters is reached.
+/// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
 pub(crate) struct Reached {
-    /// `http://host:port` and `host:port` of each member.
+    /// URL (`http://host:port`) and address (`host:port`) of each member.
     pub(crate) members: Vec<(String, String)>,
-    /// Who asks.
+    /// Credentials to log in with, if any.
     pub(crate) login: Option<Login>,
-    /// Whom to believe, where it is reached by https.
+    /// TLS files, if the URLs use `https://`.
     pub(crate) trust: Option<Trust>,
 }
 
-/// Certificates of one connecting side.
+/// Certificate files for a TLS client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Trust {
-    /// Whose certificates servers must have.
+    /// CA certificates that verify the servers.
     pub(crate) authority: PathBuf,
-    /// The own certificate and its key.
+    /// Client certificate and its private key, if any.
     pub(crate) own: Option<(PathBuf, PathBuf)>,
 }
 
-/// What a mirror needs, validated.
+/// Validated settings of `gatehouse mirror`.
 #[derive(Debug)]
 pub(crate) struct Mirror {
-    /// What is copied.
+    /// The source cluster.
     pub(crate) from: Reached,
-    /// Where it goes.
+    /// The destination cluster.
     pub(crate) to: Reached,
-    /// What the keys begin with.
+    /// Prefix of the keys to copy.
     pub(crate) prefix: String,
-    /// The key that says how far the copy is.
+    /// Key in the destination that stores the mirror's position.
     pub(crate) position: String,
-    /// Whether keys that are there already may be replaced and deleted.
+    /// Whether existing keys in the destination may be overwritten and deleted.
     pub(crate) overwrite: bool,
-    /// Most operations in one transaction.
+    /// Maximum number of operations in one transaction.
     pub(crate) max_txn_ops: usize,
 }
 
 impl MirrorArgs {
-    /// What the mirror needs, from what was typed.
+    /// Validates the flags and builds the settings for the mirror.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self) -> Result<Mirror, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
         let login = |flag, own: Option<Login>| {
             let flag = if own.is_some() { flag } else { "user" };
             let login = own.or_else(|| self.user.clone());
-            // An empty variable says nothing.
+            // An empty environment variable counts as unset.
             let login = login.filter(|login| !login.name.is_empty());
             match login {
                 Some(login) if login.password.is_none() => {
@@ -197,7 +198,7 @@ impl MirrorArgs {
     }
 }
 
-/// How the cluster behind `urls` is reached.
+/// Validates the URLs and TLS flags of one cluster and builds its connection settings.
 fn reached(
     (flag, urls): (&'static str, &[HttpUrl]),
     login: Option<Login>,

@@ -1,4 +1,4 @@
-//! What the program does instead of serving.
+//! Subcommands, which run instead of the server.
 
 pub(crate) mod backup;
 pub(crate) mod mirror;
@@ -7,7 +7,7 @@ use backup::{RestoreArgs, SnapshotCommand};
 use clap::Subcommand;
 use mirror::MirrorArgs;
 
-/// What to do instead of serving.
+/// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Makes the data directory of a member from a backup or an etcd snapshot. All members of the new cluster need the same file.

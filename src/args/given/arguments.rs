@@ -1,4 +1,4 @@
-//! The values of flags that work, handed to clap. Its errors get the source of the value that they are about.
+//! Passes the values of supported flags to clap, and adds each value's source to clap's errors.
 
 use super::merged::Merged;
 use super::value::{Given, Source};
@@ -9,16 +9,16 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};
 use std::ffi::OsString;
 
-/// Reads what works.
+/// Parses the values of the supported flags with clap.
 ///
 /// # Errors
-/// What to print and how to end.
+/// Returns a usage error if a value is invalid.
 pub(super) fn parse(merged: &Merged) -> Result<Args, clap::Error> {
     let mut words = vec![OsString::from("gatehouse")];
     for given in merged.works() {
         words.push(word(given)?);
     }
-    // The variables that count are among the values.
+    // Environment variables are already merged into the values, so clap must not read them again.
     let command = Args::command().mut_args(|arg| arg.env(Resettable::Reset));
     let matches = command.try_get_matches_from(words);
     let args = matches.and_then(|matches| Args::from_arg_matches(&matches));
@@ -29,11 +29,11 @@ fn word(given: &Given) -> Result<OsString, clap::Error> {
     let mut word = OsString::from(format!("--{}=", given.flag.name));
     let normal = || given.flag.value.normal(&given.value.to_string_lossy());
     let value = match given.flag.value {
-        // What is none is clap's to refuse.
+        // Pass an invalid value on unchanged, so that clap reports it.
         Value::Switch | Value::Count => {
             normal().map_or_else(|_| given.value.clone(), OsString::from)
         }
-        // That would repeat the value.
+        // Reject invalid URLs here, because clap's error would print the value, which may contain a password.
         Value::Urls => match normal() {
             Ok(urls) => urls.into(),
             Err(reason) => {
@@ -56,7 +56,7 @@ fn with_source(mut error: clap::Error, merged: &Merged) -> clap::Error {
     let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg) else {
         return error;
     };
-    // As in `--name <NAME>` and `--auto-tls[=<BOOL>]`.
+    // clap formats the argument like `--name <NAME>` or `--auto-tls[=<BOOL>]`.
     let name = argument
         .trim_start_matches('-')
         .split([' ', '=', '['])

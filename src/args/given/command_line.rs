@@ -1,5 +1,5 @@
-//! The command line as Go's `flag` package reads it: one dash or two, a value behind `=` or in the next word, switches without
-//! one.
+//! Parses the command line like Go's `flag` package. A flag has one or two dashes, and its value follows `=` or is the
+//! next argument. Boolean flags need no value.
 
 use super::value::{Given, Source};
 use crate::args::Args;
@@ -9,10 +9,10 @@ use clap::CommandFactory as _;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-/// What was typed, in its order.
+/// Returns the flag values on the command line, in order.
 ///
 /// # Errors
-/// What to print and how to end.
+/// Returns a clap error for an invalid command line, and also for `--help` and `--version`.
 pub(super) fn given(words: impl IntoIterator<Item = OsString>) -> Result<Vec<Given>, clap::Error> {
     let mut words = words.into_iter().peekable();
     let mut given: Vec<Given> = Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn given(words: impl IntoIterator<Item = OsString>) -> Result<Vec<Giv
     Ok(given)
 }
 
-/// Name and value of a word that is a flag.
+/// Splits an argument into flag name and optional value. Returns `None` if the argument is not a flag.
 fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     let bytes = word.as_bytes();
     let bytes = bytes.strip_prefix(b"--").or(bytes.strip_prefix(b"-"))?;
@@ -71,18 +71,19 @@ fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     (!name.is_empty() && !name.starts_with('-')).then_some((name, value))
 }
 
-/// Whether the word is a flag that there is, and so no value of the one before it.
+/// Whether the argument is a known flag, and so cannot be the value of the preceding flag.
 fn is_known_flag(word: &OsStr) -> bool {
     flag(word).is_some_and(|(name, _)| table::find(&name).is_some())
 }
 
-/// What somebody gets who asks for help or the version.
+/// Returns the clap "error" that prints the help or the version.
 fn asked(for_what: &str) -> clap::Error {
     let asked = Args::command().try_get_matches_from(["gatehouse", for_what]);
     asked.expect_err("it prints and ends")
 }
 
-/// Neither is help in the table, as it is no flag of etcd's but of its library.
+/// Returns the error for a flag that is not in the table. That includes the help flags, which etcd gets from Go's
+/// `flag` package.
 fn unknown(name: &str) -> clap::Error {
     match name {
         "h" => asked("-h"),

@@ -1,13 +1,14 @@
-//! Variables: `ETCD_DATA_DIR` for `--data-dir`.
+//! Reads flag values from environment variables, such as `ETCD_DATA_DIR` for `--data-dir`.
 
 use super::value::{Given, Source};
 use crate::args::table;
 use std::ffi::OsString;
 
-/// It tells etcd to run on machines that it is not tested on.
+/// Variable that lets etcd run on an unsupported architecture. It is ignored without a warning.
 const UNSUPPORTED: &str = "ETCD_UNSUPPORTED_ARCH";
 
-/// What variables say, and the names of those that look like etcd's and are not; an empty one says nothing, as in etcd.
+/// Returns the flag values from `ETCD_*` variables, and the names of those variables that match no flag. As in etcd, an
+/// empty variable counts as unset.
 pub(super) fn given(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> (Vec<Given>, Vec<String>) {

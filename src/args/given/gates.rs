@@ -1,13 +1,13 @@
-//! `--feature-gates`: switches by another name, as `InitialCorruptCheck=true`.
+//! Expands `--feature-gates`, whose items (such as `InitialCorruptCheck=true`) are aliases of boolean flags.
 
 use super::value::Given;
 use crate::args::table::gate;
 use std::ffi::OsString;
 
-/// `given` with each feature as the flag that it stands for.
+/// Replaces each `--feature-gates` value with values for the flags that its features stand for.
 ///
 /// # Errors
-/// The part that names no feature.
+/// Returns a usage error for an unknown feature.
 pub(super) fn taken_apart(given: Vec<Given>) -> Result<Vec<Given>, clap::Error> {
     let mut all = Vec::with_capacity(given.len());
     for given in given {

@@ -1,4 +1,4 @@
-//! The values that count.
+//! Merges flag values from several sources into one effective value per flag.
 
 use super::gates;
 use super::value::Given;
@@ -7,15 +7,15 @@ use crate::args::table::{Flag, Here, Value};
 use crate::args::usage::wrong;
 use std::collections::BTreeMap;
 
-/// The value that counts for each flag, by the flag's name.
+/// The effective value of each flag, keyed by flag name.
 #[derive(Debug)]
 pub(crate) struct Merged(BTreeMap<&'static str, Given>);
 
 impl Merged {
-    /// Of several values those of the latest source count, and of one source the last.
+    /// Merges the sources. A later source overrides an earlier one, and within a source the last value wins.
     ///
     /// # Errors
-    /// What to print and how to end: one source names a flag in two ways.
+    /// Returns a usage error if one source sets a flag under two different names, or names an unknown feature.
     pub(super) fn new(
         sources: impl IntoIterator<Item = Vec<Given>>,
     ) -> Result<Merged, clap::Error> {
@@ -38,12 +38,12 @@ impl Merged {
         Ok(Merged(merged))
     }
 
-    /// What was given for the flag `name`.
+    /// Returns the effective value of the flag `name`.
     pub(super) fn get(&self, name: &str) -> Option<&Given> {
         self.0.get(name)
     }
 
-    /// The program's end because a flag does not fit.
+    /// Converts a validation error to a usage error that also names the source of the flag's value.
     pub(crate) fn misfit(&self, error: &ArgsError) -> clap::Error {
         let text = error.to_string();
         match self.get(error.flag()) {
@@ -52,7 +52,8 @@ impl Merged {
         }
     }
 
-    /// What there are arguments for. An empty text says nothing, as in etcd, unless it could be meant.
+    /// Returns the values of the supported flags. As in etcd, an empty string counts as unset, except for `--name` and
+    /// `--initial-cluster-token`.
     pub(super) fn works(&self) -> impl Iterator<Item = &Given> {
         let is_text = |value| matches!(value, Value::Text | Value::Urls | Value::List);
         let is_meant = |name: &str| ["name", "initial-cluster-token"].contains(&name);
@@ -65,10 +66,10 @@ impl Merged {
             .filter(says)
     }
 
-    /// What is taken without effect, with the reasons.
+    /// Returns a description of each flag that was given but has no effect, with the reason.
     ///
     /// # Errors
-    /// What to print and how to end: a flag that is refused, or a value that is none.
+    /// Returns a usage error if an unsupported flag must not be ignored, or if a value is invalid.
     pub(super) fn without_effect(&self) -> Result<Vec<String>, clap::Error> {
         let mut found = Vec::new();
         for given in self.0.values() {

@@ -1,4 +1,4 @@
-//! What a user says, on the command line, in variables or in a file, brought into one list and read once.
+//! Merges flag values from the command line, environment variables and the configuration file, and parses them once.
 
 mod arguments;
 mod command_line;
@@ -16,24 +16,24 @@ use std::ffi::OsString;
 use std::path::Path;
 pub(crate) use value::{Given, Source};
 
-/// The flag that names a file which stands for all others.
+/// Name of the flag for the configuration file, which overrides all other flags and variables.
 const CONFIG_FILE: &str = "config-file";
 
-/// All of it, read.
+/// Result of parsing the command line, the environment and the configuration file.
 #[derive(Debug)]
 pub(crate) struct Read {
     pub(crate) args: Args,
-    /// What its user should know: for the log, a line each.
+    /// Warnings to log, such as flags that have no effect. Each is one line.
     pub(crate) notes: Vec<String>,
-    /// What was given, for errors about it.
+    /// The flag values with their sources, for use in later error messages.
     pub(crate) given: Merged,
 }
 
-/// Reads `words`, the command line without the program's name, and `variables`; `read_file` reads a configuration file, which
-/// stands for all of them if one is named.
+/// Parses the command line `words` (without the program name) and the environment `variables`. If either names a
+/// configuration file, `read_file` reads it and all other flags and variables are ignored.
 ///
 /// # Errors
-/// What to print and how to end: also where somebody only wants help.
+/// Returns a clap error for invalid input, and also for `--help` and `--version`. The caller should print it and exit.
 pub(crate) fn read(
     words: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
@@ -66,7 +66,7 @@ pub(crate) fn read(
     })
 }
 
-/// One line for all `items`, if there are any.
+/// Formats `items` as one warning line, or returns `None` if there are no items.
 fn listed(what: &str, items: impl IntoIterator<Item = String>) -> Option<String> {
     let items: Vec<String> = items.into_iter().collect();
     (!items.is_empty()).then(|| format!("{what}: {}", items.join(", ")))

@@ -1,4 +1,4 @@
-//! What is said, and what is read.
+//! Tests of merging flags, environment variables and the configuration file.
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn read_all(line: &str, set: &[(&str, &str)]) -> Result<Read, String> {
     read(words, variables(set), no_file).map_err(|error| error.to_string())
 }
 
-/// The name, the election timeout and whether certificates are identities.
+/// Parses the input and returns three sample settings: `--name`, `--election-timeout` and `--client-cert-auth`.
 fn read_some(line: &str, set: &[(&str, &str)]) -> (String, u64, bool) {
     let args = read_all(line, set).expect(line).args;
     let name = args.cluster.name().unwrap().to_owned();
@@ -53,7 +53,7 @@ fn flags_win_over_variables_and_empty_ones_say_nothing() {
         read_some("--name=typed", &set),
         ("typed".to_owned(), 700, false)
     );
-    // The newer name of a flag stands for the older one as well.
+    // A flag also overrides a variable that uses the flag's older name.
     let set = [("ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME", "1h")];
     let read = read_all("--corrupt-check-time=2h", &set).unwrap();
     assert_eq!(read.args.comparisons.comparisons().every.as_secs(), 7_200);
@@ -144,7 +144,7 @@ fn a_flag_that_does_not_fit_others_is_named_with_its_source() {
 fn one_line_says_what_has_no_effect() {
     let notes = |line, set| read_all(line, set).unwrap().notes;
     let none: [&str; 0] = [];
-    // As the server is anyway.
+    // Values that match the server's actual behaviour produce no warning.
     assert_eq!(
         notes(
             "--max-wals=5 --metrics basic --discovery= --proxy=off --pre-vote",

@@ -1,35 +1,35 @@
-//! One value and where it came from.
+//! A flag value and its source.
 
 use crate::args::table::Flag;
 use crate::args::usage::wrong;
 use std::ffi::OsString;
 use std::fmt;
 
-/// One value for a flag.
+/// A value that the user gave for a flag, with its source.
 #[derive(Clone, Debug)]
 pub(crate) struct Given {
-    /// What it is for.
+    /// The flag that the value belongs to.
     pub(crate) flag: &'static Flag,
-    /// The name that was used, which may be an older one.
+    /// The name under which the flag was given, which may be an older alias.
     pub(crate) name: String,
     pub(crate) value: OsString,
     pub(crate) source: Source,
 }
 
-/// Where a value came from.
+/// Source of a flag value: the command line, an environment variable or the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// A flag.
+    /// The command line.
     CommandLine,
-    /// The variable of this name.
+    /// The environment variable with this name.
     Variable(String),
-    /// A configuration file.
+    /// A position in the configuration file.
     File {
-        /// As it was given.
+        /// Path of the file, as the user gave it.
         path: String,
-        /// From 1 on.
+        /// Line number, starting at 1.
         line: usize,
-        /// From 1 on.
+        /// Column number, starting at 1.
         column: usize,
     },
 }
@@ -47,7 +47,7 @@ impl fmt::Display for Source {
 }
 
 impl Given {
-    /// The flag or variable as its user knows it.
+    /// Returns the flag or variable name as the user wrote it.
     pub(super) fn label(&self) -> String {
         match &self.source {
             Source::Variable(name) => name.clone(),
@@ -55,7 +55,8 @@ impl Given {
         }
     }
 
-    /// `text`, which is about this value, with its source in the first line. Whoever typed a flag knows where.
+    /// Appends this value's source to the first line of the error `text`. The source is omitted for the command line,
+    /// where it is obvious.
     pub(super) fn with_source(&self, text: &str) -> String {
         if self.source == Source::CommandLine {
             return text.to_owned();
@@ -64,7 +65,7 @@ impl Given {
         format!("{} ({}){}", &text[..end], self.source, &text[end..])
     }
 
-    /// The program's end because of this value.
+    /// Builds a usage error about this value that names its source.
     pub(super) fn refused(&self, why: &str) -> clap::Error {
         wrong(self.with_source(why))
     }

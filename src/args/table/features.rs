@@ -1,4 +1,4 @@
-//! What can be switched on or off, by a flag or by a name in `--feature-gates`.
+//! Flags and `--feature-gates` names that switch features on or off.
 
 use super::flag::{ALL, Flag, OURS, SINCE_5, SINCE_6, UNTIL_5, idle, renamed, works};
 use super::value::Value::{Switch, Text, Time};
@@ -27,7 +27,7 @@ pub(super) const FLAGS: &[Flag] = &[
     works("emulated-version", OURS, Text),
 ];
 
-/// The names that `--feature-gates` takes.
+/// The feature names that `--feature-gates` accepts.
 #[rustfmt::skip]
 pub(super) const GATES: &[Flag] = &[
     renamed("InitialCorruptCheck", SINCE_6, "initial-corrupt-check"),

@@ -1,20 +1,20 @@
-//! One flag: who has it, what it may be given, and what becomes of it.
+//! The definition of a flag: the etcd releases that have it, its value type, and how Gatehouse handles it.
 
 use super::value::Value;
 use std::fmt;
 
-/// One flag.
+/// Definition of one flag in the flag table.
 #[derive(Debug)]
 pub(crate) struct Flag {
-    /// Without dashes.
+    /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
     pub(super) releases: Releases,
-    /// What may be given.
+    /// Type of value that the flag accepts.
     pub(crate) value: Value,
     pub(crate) here: Here,
 }
 
-/// The first and the last minor release of etcd 3 that has a flag, of those from 3.4 to 3.6.
+/// First and last minor release of etcd 3 that has a flag, considering only releases 3.4 to 3.6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Releases(pub(super) u8, pub(super) u8);
 
@@ -24,22 +24,24 @@ pub(super) const SINCE_6: Releases = Releases(6, 6);
 pub(super) const UNTIL_5: Releases = Releases(4, 5);
 pub(super) const UNTIL_4: Releases = Releases(4, 4);
 pub(super) const BEFORE_4: Releases = Releases(0, 3);
-/// A flag of this server's alone.
+/// Marks a flag that only Gatehouse has.
 pub(super) const OURS: Releases = Releases(0, 0);
 
-/// What becomes of a flag.
+/// Level of support that Gatehouse has for one of etcd's flags.
 #[derive(Debug)]
 pub(crate) enum Here {
-    /// It does what it does in etcd.
+    /// The flag works as it does in etcd.
     Works,
-    /// It is another name of this one.
+    /// The flag is an alias of the named flag.
     As(&'static str),
-    /// It is taken. Whoever gives something else than `same`, which is how the server is anyway, is told why nothing comes of it.
+    /// The flag is accepted and ignored. The values in `same` match the server's actual behaviour. For any other value,
+    /// `why` is logged as a warning.
     Idle {
         same: &'static [&'static str],
         why: &'static str,
     },
-    /// Going on without it would do harm, unless it says `same`.
+    /// The flag is rejected, because ignoring it would be harmful. The values in `same` are harmless and accepted.
+    /// `instead` says what to use.
     Refused {
         same: &'static [&'static str],
         instead: &'static str,

@@ -1,4 +1,4 @@
-//! Who a member is, where it listens, and how its cluster begins.
+//! Flags for a member's identity, its listen addresses and cluster bootstrap.
 
 use super::flag::{ALL, Flag, SINCE_5, SINCE_6, idle, refused, works};
 use super::value::Value::{Count, List, Switch, Text, Time, Urls};

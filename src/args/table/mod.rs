@@ -1,5 +1,6 @@
-//! Every flag of etcd's, and what becomes of it here: the one list that the parser, `--help` and `docs/flags.md` agree on.
-//! A flag that works has an argument of the same name in [`super::Args`]; for all others the row says everything.
+//! The table of all etcd flags and how Gatehouse handles each. The parser, `--help` and `docs/flags.md` are all based
+//! on it. A supported flag also has an argument of the same name in [`super::Args`]. For all other flags, the table row
+//! is the only definition.
 
 mod features;
 mod flag;
@@ -15,7 +16,7 @@ mod value;
 pub(crate) use flag::{Flag, Here};
 pub(crate) use value::Value;
 
-/// All flags, in the order of the document, under its headings.
+/// All flags, grouped under the headings and in the order of `docs/flags.md`.
 const TABLES: [(&str, &[Flag]); 6] = [
     ("Members and their cluster", member::FLAGS),
     ("Running", operation::FLAGS),
@@ -29,13 +30,13 @@ fn flags() -> impl Iterator<Item = &'static Flag> {
     TABLES.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// The flag that `name` stands for, which may be a newer one.
+/// Looks up a flag by name. An alias resolves to the flag's current name.
 pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     let flag = flags().find(|flag| flag.name == name)?;
     newest(flag)
 }
 
-/// The flag that a name in `--feature-gates` stands for.
+/// Looks up the flag that corresponds to a feature name in `--feature-gates`.
 pub(crate) fn gate(name: &str) -> Option<&'static Flag> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;
     newest(flag)
@@ -48,7 +49,7 @@ fn newest(flag: &'static Flag) -> Option<&'static Flag> {
     }
 }
 
-/// What `--help` says of flags that have no argument of their own.
+/// Returns the `--help` section for aliases and unsupported flags, which have no clap argument.
 pub(crate) fn others() -> String {
     let others = flags().filter(|flag| !matches!(flag.here, Here::Works));
     let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.here);

@@ -1,4 +1,4 @@
-//! What a member tells: logs, metrics, traces.
+//! Flags for logs, metrics and traces.
 
 use super::flag::{ALL, Flag, SINCE_5, SINCE_6, UNTIL_4, idle, renamed, works};
 use super::value::Value::{Count, List, Switch, Text, Time, Urls};

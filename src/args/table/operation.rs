@@ -1,4 +1,4 @@
-//! How a member runs: raft, the store, requests and connections.
+//! Flags for raft, the store, requests and connections.
 
 use super::flag::{ALL, Flag, OURS, SINCE_5, SINCE_6, UNTIL_4, idle, renamed, works};
 use super::value::Value::{Count, Switch, Text, Time};

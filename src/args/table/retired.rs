@@ -1,4 +1,4 @@
-//! Flags that etcd has given up, or takes and ignores itself.
+//! Flags that etcd has removed, or accepts and ignores itself.
 
 use super::flag::{ALL, Flag, SINCE_5, UNTIL_5, idle, refused};
 use super::value::Value::{Any, Count, Text};

@@ -1,4 +1,4 @@
-//! Certificates, and who may do what.
+//! Flags for TLS and auth.
 
 use super::flag::{ALL, BEFORE_4, Flag, SINCE_5, SINCE_6, idle, refused, renamed, works};
 use super::value::Value::{Count, List, Switch, Text};

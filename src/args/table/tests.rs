@@ -1,4 +1,4 @@
-//! The table, the arguments and `docs/flags.md` say the same.
+//! Tests that the flag table, the clap arguments and `docs/flags.md` agree.
 
 use super::*;
 use crate::args::Args;
@@ -6,7 +6,7 @@ use clap::CommandFactory as _;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Arguments with their help.
+/// Returns the name and help text of each clap argument.
 fn arguments() -> Vec<(String, String)> {
     let mut command = Args::command();
     command.build();
@@ -54,7 +54,7 @@ fn what_changes_nothing_is_a_value_of_the_flag() {
     }
 }
 
-/// The tables of the document.
+/// Generates the Markdown tables of `docs/flags.md`.
 fn tables() -> String {
     let arguments = arguments();
     let row = |flag: &Flag| {

@@ -1,36 +1,36 @@
-//! What a flag may be given.
+//! Types of flag values, and their normalisation.
 
 use crate::args::duration::duration;
 
-/// A kind of value.
+/// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
-    /// On or off; on if nothing is said.
+    /// A boolean. The flag without a value means true.
     Switch,
-    /// A whole number.
+    /// An integer.
     Count,
-    /// A time, as `1h30m`.
+    /// A duration, such as `1h30m`.
     Time,
-    /// URLs, which tell no secrets.
+    /// A comma-separated list of URLs, which must not contain credentials.
     Urls,
-    /// Texts with commas between them.
+    /// A comma-separated list of strings.
     List,
-    /// Any text.
+    /// Any string.
     Text,
-    /// Any text or none, which is nobody's concern.
+    /// Any string, or no value at all. The value is never used.
     Any,
 }
 
 impl Value {
-    /// Whether the flag alone says something. A value has to stand behind a `=` then.
+    /// Whether the flag may be given without a value. The value of such a flag must follow `=`.
     pub(crate) fn may_be_left_out(self) -> bool {
         matches!(self, Value::Switch | Value::Any)
     }
 
-    /// One spelling for each meaning, where there are several.
+    /// Returns the canonical spelling of a value, so that equal values compare equal.
     ///
     /// # Errors
-    /// What the value must be.
+    /// Returns a description of the expected format if the value is invalid.
     pub(crate) fn normal(self, text: &str) -> Result<String, String> {
         match self {
             Value::Switch => match text {
@@ -38,7 +38,7 @@ impl Value {
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
                 _ => Err("must be true or false".to_owned()),
             },
-            // Etcd reads 2_000 as well.
+            // etcd also accepts digit separators, as in `2_000`.
             Value::Count => match text.replace('_', "").parse::<i128>() {
                 Ok(number) => Ok(number.to_string()),
                 Err(_) => Err("must be a whole number".to_owned()),
@@ -49,7 +49,7 @@ impl Value {
         }
     }
 
-    /// Whether `text` means the same as one of `others`.
+    /// Whether the normalised value `text` equals one of `others` after normalisation.
     pub(crate) fn is_one_of(self, text: &str, others: &[&str]) -> bool {
         others
             .iter()
@@ -57,7 +57,8 @@ impl Value {
     }
 }
 
-/// The URLs of a list, which may end in a comma. An error about one of them repeats it, so that it must hold no secret.
+/// Normalises a URL list, which may end in a comma. Credentials are rejected here, because later error messages print
+/// the URLs.
 fn urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();

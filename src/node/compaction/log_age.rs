@@ -1,17 +1,18 @@
-//! How long entries stay in the log where the past of keys is forgotten: a store that keeps five minutes of one and ten thousand
-//! entries of the other would hardly be smaller. Time is an argument.
+//! Time-based truncation of the raft log when automatic compaction is enabled. Without it, a store that keeps five
+//! minutes of key history but ten thousand log entries would hardly shrink. The caller passes in the time.
 
 use crate::config::Retention;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Least time for which an applied entry stays for members that lag; whoever is away for longer gets a snapshot.
+/// Minimum time for which an applied entry is kept for lagging members. A member that is down for longer gets a
+/// snapshot.
 const KEPT_MIN: Duration = Duration::from_secs(300);
 
-/// Notes taken in that time.
+/// Number of samples taken per retention period.
 const NOTES: u32 = 10;
 
-/// What had been applied when.
+/// Samples of the applied index over time, used to find log entries that are old enough to truncate.
 #[derive(Debug)]
 pub(super) struct LogAge {
     kept: Duration,
@@ -19,7 +20,7 @@ pub(super) struct LogAge {
 }
 
 impl LogAge {
-    /// For a member that keeps so much of the past of keys.
+    /// Creates a tracker for a member with this history retention.
     pub(super) fn new(retention: Retention) -> LogAge {
         let kept = match retention {
             Retention::Time(time) => time.max(KEPT_MIN),
@@ -29,7 +30,8 @@ impl LogAge {
         LogAge { kept, notes }
     }
 
-    /// Takes note of the newest applied index, and gives the newest one that is old enough to go, unless it has been given.
+    /// Records the current applied index. Returns the newest index that is old enough to truncate, unless it was
+    /// returned before.
     pub(super) fn look(&mut self, now: Duration, applied: u64) -> Option<u64> {
         let last = self.notes.back();
         if last.is_none_or(|(at, _)| now >= *at + self.kept / NOTES) {
@@ -58,7 +60,7 @@ mod tests {
             (Retention::Time(Duration::from_secs(600)), 600),
         ] {
             let mut age = LogAge::new(retention);
-            // One entry and one look a second.
+            // One entry and one sample per second.
             for now in 0..2_000_u64 {
                 let old = age.look(Duration::from_secs(now), now);
                 let expected = now.checked_sub(seconds);

@@ -1,6 +1,6 @@
-//! Compaction that nobody has to ask for (`--auto-compaction-retention`). Every member looks at the revision from time to time, and
-//! whoever leads proposes, in the cluster's own name, to forget what is older than it was told to keep. What comes of the entry
-//! is decided where it is applied, and hangs on nobody's flags. Each member also lets go of log entries that are as old.
+//! Automatic compaction (`--auto-compaction-retention`). Every member samples the revision periodically, and the leader
+//! proposes an internal compaction of history older than its retention. The effect of that entry is decided at apply
+//! and does not depend on any member's flags. Each member also truncates log entries of the same age.
 
 mod log_age;
 mod schedule;
@@ -18,10 +18,10 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// Shortest sleep: a clock that runs slowly leaves a little to wait for, again and again.
+/// Minimum sleep. Without it, a slow clock would leave ever smaller remainders to wait for.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
 
-/// Compacts when it is time.
+/// Background task that compacts history automatically according to the retention.
 #[derive(Clone)]
 pub struct Compaction {
     node: Node,
@@ -33,7 +33,8 @@ impl Compaction {
         Compaction { node, clock }
     }
 
-    /// Looks and compacts for as long as the member runs; ends at once where everything is to be kept.
+    /// Samples the revision and compacts for as long as the member runs. Returns immediately if `retention` keeps
+    /// everything.
     pub async fn run(self, retention: Retention) {
         let Some(mut schedule) = Schedule::new(retention, self.clock.mono()) else {
             return;
@@ -43,7 +44,7 @@ impl Compaction {
             schedule.remember(self.revision());
             let applied = self.node.view().applied_index();
             if let Some(index) = log_age.look(self.clock.mono(), applied) {
-                // A member that is too busy for it lets go of them with the next ones.
+                // If the event queue is full, a later request truncates these entries too.
                 let _ = self.node.submit(Event::Outlived(index));
             }
             self.wait(schedule.pause()).await;
@@ -63,12 +64,12 @@ impl Compaction {
         }
     }
 
-    /// The newest revision that this member knows.
+    /// Returns the newest revision that this member has applied.
     fn revision(&self) -> i64 {
         self.node.view().state.meta().kv_revision
     }
 
-    /// Waits until so much time has passed on the member's own clock.
+    /// Sleeps for `time`, measured on the member's own clock.
     async fn wait(&self, time: Duration) {
         let end = self.clock.mono() + time;
         loop {
@@ -89,7 +90,7 @@ impl Compaction {
         let deadline = Instant::now() + self.node.config().request_timeout();
         match self.node.propose(command, deadline).await?.result {
             Ok(_) => tracing::info!(revision, "compacted"),
-            // Somebody else has forgotten as much.
+            // The history has already been compacted to this revision or beyond.
             Err(ApplyError::Compacted) => {}
             Err(refusal) => return Err(refusal.into()),
         }
@@ -98,13 +99,13 @@ impl Compaction {
 }
 
 impl Node {
-    /// Waits until this member has removed from its store what the compaction to `revision` has made obsolete.
+    /// Waits until this member has removed from its store the versions that the compaction to `revision` made obsolete.
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();
             match self.submit(Event::AwaitCompaction { revision, caller }) {
                 Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
-                // The compaction has been applied, so the call must not be rejected any more.
+                // The compaction has already been applied, so retry instead of rejecting the call.
                 Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,
                 Err(error) => return Err(error),
             }
@@ -112,7 +113,7 @@ impl Node {
     }
 }
 
-/// Why nothing may have been compacted.
+/// Failure of an automatic compaction. The compaction may still have been applied.
 #[derive(Debug, thiserror::Error)]
 enum Unfinished {
     #[error(transparent)]

@@ -1,47 +1,48 @@
-//! When history is compacted, and up to where: etcd's rules (`server/etcdserver/api/v3compactor`). Every member keeps this, so that
-//! whoever becomes the leader knows what was the state how long ago. Time is an argument.
+//! Decides when to compact history and up to which revision, by etcd's rules (`server/etcdserver/api/v3compactor`).
+//! Every member keeps a schedule, so that a new leader already has samples of past revisions. The caller passes in the
+//! time.
 
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Longest time between two compactions that keep a stretch of time.
+/// Maximum interval between compactions with time-based retention.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
-/// Looks at the revision in one such time.
+/// Number of revision samples per compaction interval.
 const LOOKS: u32 = 10;
 
-/// Time between two compactions that keep a number of revisions.
+/// Interval between compactions with revision-based retention.
 const COUNTING_INTERVAL: Duration = Duration::from_secs(300);
 
-/// What has been seen and done so far. Whoever keeps it asks again and again, a [`pause`](Schedule::pause) apart, what is
-/// [`due`](Schedule::due), and lets it [`remember`](Schedule::remember) the revision before each pause.
+/// Schedule of automatic compactions. The owner repeatedly records the revision with [`Schedule::remember`], sleeps for
+/// [`Schedule::pause`], and then calls [`Schedule::due`].
 #[derive(Debug)]
 pub(super) struct Schedule {
     rule: Rule,
-    /// What was compacted last; 0 for nothing.
+    /// Revision of the last compaction; 0 if there was none.
     compacted: i64,
 }
 
 #[derive(Debug)]
 enum Rule {
-    /// Keeps what was the state within `retention`.
+    /// Keeps every revision that was current within `retention`.
     Time {
         retention: Duration,
-        /// The revisions at the last looks, the oldest first: just as many as reach back so far.
+        /// Sampled revisions, oldest first, reaching back as far as the retention.
         seen: VecDeque<i64>,
-        /// When something was compacted last, or all this began.
+        /// Time of the last compaction, or of the schedule's creation.
         since: Duration,
-        /// How long after that it is time again: the whole retention at first.
+        /// Delay from `since` to the next compaction. Initially the whole retention.
         wait: Duration,
     },
-    /// Keeps so many revisions.
+    /// Keeps this many revisions.
     Count(i64),
 }
 
 impl Schedule {
-    /// A member has started. `None` if it is to keep everything.
+    /// Creates the schedule of a member that starts at `now`. Returns `None` if `retention` keeps everything.
     pub(super) fn new(retention: Retention, now: Duration) -> Option<Schedule> {
         let rule = match retention {
             Retention::Everything => return None,
@@ -56,7 +57,7 @@ impl Schedule {
         Some(Schedule { rule, compacted: 0 })
     }
 
-    /// How long to wait between two looks, and after a compaction that failed.
+    /// Returns the time between two samples, which is also the retry delay after a failed compaction.
     pub(super) fn pause(&self) -> Duration {
         match &self.rule {
             Rule::Time { retention, .. } => interval(*retention) / LOOKS,
@@ -64,7 +65,7 @@ impl Schedule {
         }
     }
 
-    /// Takes note of the newest revision, before a pause.
+    /// Records the newest revision. Call it before each sleep.
     pub(super) fn remember(&mut self, revision: i64) {
         let pause = self.pause();
         if let Rule::Time {
@@ -72,7 +73,8 @@ impl Schedule {
         } = &mut self.rule
         {
             seen.push_back(revision);
-            // One more than the pauses in it, since what is due is looked at before the next revision is added.
+            // Keep one more sample than there are intervals in the retention, because `due` runs before the next sample
+            // is added.
             let reach = retention.as_nanos() / pause.as_nanos().max(1) + 1;
             if seen.len() as u128 > reach {
                 seen.pop_front();
@@ -80,8 +82,8 @@ impl Schedule {
         }
     }
 
-    /// The revision that is to become the oldest one now, after a pause, if this member is the one to say so. `newest` is the
-    /// one that there is.
+    /// Returns the revision to compact to, if a compaction is due. The leader calls this after each sleep, with the
+    /// current revision as `newest`.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.rule {
             Rule::Time {
@@ -107,7 +109,7 @@ impl Schedule {
         (revision > 0 && revision != self.compacted).then_some(revision)
     }
 
-    /// Everything below `revision` has been compacted, whoever did it.
+    /// Records that history below `revision` has been compacted, by this member or by any other caller.
     pub(super) fn done(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
         if let Rule::Time { since, .. } = &mut self.rule {
@@ -116,7 +118,7 @@ impl Schedule {
     }
 }
 
-/// Time between two compactions that keep this much of it.
+/// Returns the interval between compactions for a time-based `retention`.
 fn interval(retention: Duration) -> Duration {
     retention.min(INTERVAL_MAX)
 }
@@ -125,8 +127,9 @@ fn interval(retention: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Leads a member whose revision is that of the minute for so many minutes, and gives what is compacted: minute and
-    /// revision. `leads` says whether it is the leader then, `works` whether the compaction succeeds.
+    /// Runs a schedule for `minutes` minutes and returns the minute and revision of each attempted compaction. For a
+    /// given minute, `revision` returns the current revision, `leads` whether the member is the leader, and `works`
+    /// whether a compaction succeeds.
     fn compactions(
         retention: Retention,
         minutes: u32,
@@ -166,10 +169,11 @@ mod tests {
     fn what_is_older_than_the_retention_goes_each_interval() {
         let each_minute = |minute| 100 + minute;
         for (retention, minutes, expected) in [
-            // One look a minute; what was seen at 0 is compacted at 10, and at 20 the oldest that is remembered is that of 9.
+            // One sample per minute. The sample of minute 0 is compacted at minute 10. At minute 20 the oldest sample
+            // is that of minute 9.
             (keep(10), 31, &[(10, 100), (20, 109), (30, 119)][..]),
             (keep(60), 130, &[(60, 100), (120, 154)]),
-            // Beyond an hour it is a matter of hours, with looks 6 minutes apart.
+            // With a retention above one hour, compactions are hourly and samples are 6 minutes apart.
             (keep(90), 220, &[(90, 100), (150, 154), (210, 214)]),
             (keep(24 * 60), 1510, &[(1440, 100), (1500, 154)]),
         ] {
@@ -183,7 +187,7 @@ mod tests {
         let still = |minute: i64| 100 + minute.min(3);
         let found = compactions(keep(10), 60, still, |_| true, |_| true);
         assert_eq!(found, [(10, 100), (20, 103)]);
-        // Where nothing was done for long, it need not wait for a whole interval.
+        // After a long idle period, the next compaction need not wait for a whole interval.
         let late = |minute: i64| if minute < 32 { 100 } else { 200 };
         let found = compactions(keep(10), 60, late, |_| true, |_| true);
         assert_eq!(found, [(10, 100), (43, 200)]);
@@ -199,7 +203,7 @@ mod tests {
     fn a_new_leader_knows_what_it_saw_before() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
-        // One that has just started knows nothing that is old enough.
+        // A member that has just started has no sample that is old enough.
         let found = compactions(keep(10), 12, |m| 100 + m, |at| at >= 3, |_| true);
         assert_eq!(found, [(10, 100)]);
     }

@@ -1,44 +1,47 @@
 //! Completes compactions in the background: removes obsolete versions from the index and then from the store, one bounded step for
 //! each turn of the event loop.
 //!
-//! Progress is not stored. A start, and the install of a snapshot, find what is left with a new pass. The store loses its rows in
-//! order of revision, which touches few pages and never removes a tombstone before the versions that it hides.
+//! Progress is not stored. After a restart or a snapshot install, a new pass finds the remaining work. Rows are removed
+//! from the store in revision order, which touches few pages and never removes a tombstone before the versions that it
+//! hides.
 
 use crate::state::{KvRevision, State, Sweep, Write};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
-/// Versions that one step examines or removes: about a millisecond of work. A simulated run has few versions and wants several steps.
+/// Number of versions that one step examines or removes: about a millisecond of work. Simulations use a small value so
+/// that their few versions still take several steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
-/// Rows removed from the store between two syncs. The store reuses pages only after a sync, which takes longer the more has changed.
+/// Number of rows removed from the store between two syncs. The store reuses pages only after a sync, and a sync takes
+/// longer the more has changed.
 const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
-/// The background work of one member's compactions.
+/// Removes the versions that compactions have made obsolete, in bounded steps.
 #[derive(Default)]
 pub(in crate::node) struct Sweeper {
     /// Highest compacted revision whose obsolete versions are gone from the store.
     completed: i64,
     sweep: Option<Sweep>,
-    /// Versions that the index has lost and the store still has.
+    /// Versions that have been removed from the index but not yet from the store.
     stored: BTreeSet<KvRevision>,
     /// Rows removed from the store since the last sync.
     unsynced: usize,
     /// Rows that log entries have written since the last step.
     written: usize,
-    /// Callers of a physical compaction, with its revision.
+    /// Callers that wait for a physical compaction, each with its revision.
     waiters: Vec<(i64, oneshot::Sender<()>)>,
 }
 
 /// Result of one step, for the event loop to carry out.
 pub(in crate::node) struct SweepStep {
-    /// Versions examined or removed.
+    /// Number of versions examined or removed.
     pub(in crate::node) rows: usize,
-    /// Whether the index or the store loses anything, so that older views pin memory or space.
+    /// Whether the step removes anything from the index or the store. If so, older views pin memory or disk space.
     pub(in crate::node) frees: bool,
-    /// Removals for the store.
+    /// Deletions to write to the store.
     pub(in crate::node) writes: Vec<Write>,
-    /// Whether the store has to be synced after them.
+    /// Whether the store must be synced after the deletions.
     pub(in crate::node) sync: bool,
 }
 
@@ -48,14 +51,15 @@ impl Sweeper {
         state.meta().compact_revision > self.completed
     }
 
-    /// Counts rows that log entries have written. Steps grow with them, or a sweep could fall behind under load for ever.
+    /// Counts rows that log entries have written. The step size grows with this count, so that a sweep cannot fall
+    /// behind indefinitely under load.
     pub(in crate::node) fn count_written(&mut self, state: &State, rows: usize) {
         if self.has_work(state) {
             self.written += rows;
         }
     }
 
-    /// Starts over, because a snapshot has replaced the index and the store.
+    /// Restarts the sweep after a snapshot has replaced the index and the store.
     pub(in crate::node) fn reset(&mut self) {
         *self = Sweeper {
             waiters: std::mem::take(&mut self.waiters),
@@ -63,7 +67,7 @@ impl Sweeper {
         };
     }
 
-    /// Takes one step in the index of `state`.
+    /// Performs one sweep step on the index of `state`.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> SweepStep {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
@@ -72,7 +76,7 @@ impl Sweeper {
         let removed = state.sweep(sweep, &mut budget);
         let has_removed = !removed.is_empty();
         self.stored.extend(removed);
-        // Some budget is left only once the pass over the index is done.
+        // Budget is left over only once the pass over the index is done.
         let oldest = std::iter::from_fn(|| self.stored.pop_first()).take(budget);
         let writes: Vec<Write> = oldest.map(Write::KvGone).collect();
         self.unsynced += writes.len();
@@ -99,12 +103,12 @@ impl Sweeper {
         self.waiters.push((revision, caller));
     }
 
-    /// Answers the callers whose compaction is complete. The last step must have been carried out.
+    /// Notifies the callers whose compaction is complete. The last step must have been written to the store.
     pub(in crate::node) fn notify_waiters(&mut self) {
         let completed = self.completed;
         let is_due = |(revision, _): &mut (i64, _)| *revision <= completed;
         for (_, caller) in self.waiters.extract_if(.., is_due) {
-            // The caller may have gone.
+            // The caller may have been dropped.
             let _ = caller.send(());
         }
     }

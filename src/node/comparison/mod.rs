@@ -1,8 +1,8 @@
-//! Members compare their states at one applied index, as etcd's documentation has it ("Data Corruption"): whoever leads does it
-//! now and then, and raises the CORRUPT alarm for those whose state is not that of the majority; a member that starts may do it
-//! before it serves clients, and ends if it is one of those.
+//! Corruption checks, as described under "Data Corruption" in etcd's documentation: members compare their states at one
+//! applied index. The leader checks periodically and raises the CORRUPT alarm for members that differ from the quorum.
+//! A starting member can also check before it serves clients, and stops if it differs.
 //!
-//! What is compared are digests that apply computes anyway, so it costs a small call to each member and reads nothing.
+//! The check compares digests that apply computes anyway, so it costs one small RPC per member and reads no data.
 
 use super::event::Event;
 use super::{Node, NodeError, View};
@@ -15,19 +15,19 @@ use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
 
-/// Compares this member with the others.
+/// Background task that detects corruption by comparing this member's state digest with those of its peers.
 #[derive(Clone)]
 pub struct Comparison {
     node: Node,
     to_peers: Option<ClientTls>,
 }
 
-/// What members say of one applied index.
+/// State digests that the members reported for one applied index.
 struct Said {
     index: u64,
-    /// Digests of those that answered, this member among them.
+    /// Digest of each member that responded, including this one, by id.
     digests: BTreeMap<u64, u64>,
-    /// Who of the cluster counts for a majority.
+    /// Ids of the voters that count towards a quorum.
     voters: BTreeSet<u64>,
 }
 
@@ -36,8 +36,8 @@ impl Comparison {
         Comparison { node, to_peers }
     }
 
-    /// Compares whenever it is due, for as long as the member runs. Unless this member is taken to be `sound` from the start, it
-    /// is found out first; where it is not, nothing is said, and the member ends.
+    /// Runs the configured corruption checks for as long as the member runs. If the startup check is enabled, `sound`
+    /// is set once it passes. If it fails, `sound` stays unset and the member stops.
     pub async fn run(self, sound: Setter<bool>) {
         let Comparisons { at_start, every } = self.node.config().comparisons;
         if at_start {
@@ -53,8 +53,8 @@ impl Comparison {
         }
     }
 
-    /// Raises the alarm for members whose state is not what it should be. Gives whether those that did not answer might tell who is
-    /// right: they are waited for once.
+    /// Runs one periodic check and raises the CORRUPT alarm for members with a divergent state. If missing responses
+    /// make the check inconclusive, returns true without an alarm, unless the previous check was inconclusive too.
     async fn look_after_others(&self, was_open: bool) -> bool {
         let view = self.node.view();
         let Some(said) = self.ask(&view).await else {
@@ -86,12 +86,12 @@ impl Comparison {
         false
     }
 
-    /// Waits until a majority is known to have the state that this member has, and gives whether that is so. If it cannot be,
-    /// the member ends.
+    /// Repeats the check until a quorum has the same state as this member, and then returns true. If no quorum can have
+    /// that state, stops the member and returns false.
     async fn is_sound(&self) -> bool {
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
-            // Those that are further may have forgotten where this one was.
+            // Catch up first, because peers that are far ahead may no longer have the digest at this member's index.
             match self.node.barrier(deadline).await {
                 Ok(view) => {
                     let Some(said) = self.ask(&view).await else {
@@ -108,7 +108,8 @@ impl Comparison {
                         }
                         Standing::Apart(others) => {
                             let index = said.index;
-                            // A member that is too busy for it hears it again, and one that stops says so to the next barrier.
+                            // If the queue is full, the next iteration sends the event again. Once the member stops,
+                            // the next barrier fails.
                             let _ = self.node.submit(Event::Apart { index, others });
                         }
                     }
@@ -122,8 +123,8 @@ impl Comparison {
         }
     }
 
-    /// Asks all members for the digest at the index of `view`, and gives them three election timeouts to connect and get there. `None` if this
-    /// member itself does not know it any more.
+    /// Requests the digest at the index of `view` from all started members, allowing three election timeouts to connect
+    /// and reach that index. Returns `None` if this member no longer has its own digest for the index.
     async fn ask(&self, view: &View) -> Option<Said> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
@@ -151,7 +152,8 @@ impl Comparison {
         })
     }
 
-    /// What the member at `addresses` says. One that says nothing is asked again another time.
+    /// Requests the digest at `index` from the member at `addresses`. Returns `None` if the request fails or the member
+    /// no longer has the digest.
     async fn digest(self, addresses: Vec<String>, index: u64) -> Option<u64> {
         let config = self.node.config();
         let mut request = tonic::Request::new(DigestRequest {
@@ -166,14 +168,14 @@ impl Comparison {
     }
 }
 
-/// How a member stands among the others.
+/// Result of a corruption check for one member.
 #[derive(Debug, PartialEq, Eq)]
 enum Standing {
-    /// A majority has its state.
+    /// A quorum has the same state as the member.
     Sound,
-    /// Too few have answered.
+    /// Too few voters responded to decide.
     Unknown,
-    /// No majority can have its state, because these have another one.
+    /// No quorum can have the member's state, because these voters have a different one.
     Apart(Vec<u64>),
 }
 
@@ -182,14 +184,14 @@ impl Said {
         voters > self.voters.len() / 2
     }
 
-    /// How many voters have said this digest.
+    /// Returns the number of voters that reported `digest`.
     fn votes(&self, digest: u64) -> usize {
         let said = self.digests.iter();
         said.filter(|(id, said)| **said == digest && self.voters.contains(id))
             .count()
     }
 
-    /// The digest of a majority.
+    /// Returns the digest that a quorum reported, if there is one.
     fn right(&self) -> Option<u64> {
         let mut all = self.digests.values().copied();
         all.find(|digest| self.is_majority(self.votes(*digest)))
@@ -200,14 +202,16 @@ impl Said {
         all.collect::<BTreeSet<_>>().len() > 1
     }
 
-    /// Whether those that have not answered might tell who is right.
+    /// Whether the digests differ without a quorum for any of them, and voters that did not respond could still decide
+    /// it.
     fn is_open(&self) -> bool {
         let mut voters = self.voters.iter();
         let is_silent = voters.any(|id| !self.digests.contains_key(id));
         self.differ() && self.right().is_none() && is_silent
     }
 
-    /// Whose state is not that of the majority. Without a majority nobody can tell who is right, and it may be any.
+    /// Returns the members whose digest differs from the quorum's. If the digests differ and none has a quorum, returns
+    /// every member that responded.
     fn suspects(&self) -> Vec<u64> {
         let (differ, right) = (self.differ(), self.right());
         let is_suspect = |digest: u64| differ && right.is_none_or(|right| right != digest);
@@ -237,7 +241,8 @@ impl Said {
 mod tests {
     use super::*;
 
-    /// The digests of members 1, 2 and so on, of which the first `voters` vote; 0: no answer.
+    /// Builds the reports of members 1, 2 and so on. The first `voters` members are voters, and a digest of 0 means no
+    /// response.
     fn said(voters: u64, digests: &[u64]) -> Said {
         let digests = (1..).zip(digests.iter().copied());
         Said {
@@ -254,13 +259,13 @@ mod tests {
             (3, &[7, 7, 7], &[], false),
             (3, &[7, 0, 0], &[], false),
             (3, &[7, 7, 8], &[3], false),
-            // Also the one who asks.
+            // The member that runs the check can be a suspect too.
             (3, &[8, 7, 7], &[1], false),
-            // Any may be right.
+            // Without a quorum, every member that responded is a suspect.
             (3, &[7, 8, 0], &[1, 2], true),
             (3, &[7, 8, 9], &[1, 2, 3], false),
             (2, &[7, 8], &[1, 2], false),
-            // Whoever only learns is compared, and has no vote.
+            // A learner is checked but does not count towards the quorum.
             (1, &[7, 8], &[2], false),
         ] {
             let said = said(voters, digests);

@@ -6,7 +6,7 @@ use crate::node::failure::MemberError;
 use crate::platform::{blocking, charge_rows};
 
 impl EventLoop {
-    /// Builds the store anew if somebody has asked for that.
+    /// Defragments the store if any caller has requested it.
     pub(super) async fn defragment(&mut self) -> Result<(), MemberError> {
         let callers = std::mem::take(&mut self.later.defragment);
         if callers.is_empty() {
@@ -18,19 +18,21 @@ impl EventLoop {
             self.sweep().await?;
         }
         let mut built = self.rebuild().await?;
-        // A large value that fitted into no gap holds the file's end. It fits where the others have moved away.
+        // A large value that fitted into no gap keeps the file long. A second pass moves it into the space that other
+        // values have vacated.
         if built && self.applier.storage.has_large_gaps() {
             built = self.rebuild().await?;
         }
         self.defragments.set(false);
         for caller in callers {
-            // The caller may have gone.
+            // The caller may have been dropped.
             let _ = caller.send(built);
         }
         Ok(())
     }
 
-    /// The published view keeps the large values that it can read, so each step that frees some is followed by a new view.
+    /// Runs one defragmentation pass and returns whether it succeeded. The published view pins the large values that it
+    /// can read, so a new view is published after each step that frees some.
     async fn rebuild(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
         self.publish(Done::nothing_new()).await?;

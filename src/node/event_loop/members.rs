@@ -1,5 +1,5 @@
-//! What nobody but the leader can tell of a change of the members, how they are right now, is looked at before the change is
-//! appended.
+//! Membership handling in the event loop. Only the leader knows the current health of the members, so it checks a
+//! change against their health before appending it.
 
 use super::EventLoop;
 use crate::node::conf_change::{Appended, Hindrance, conf_change};
@@ -16,20 +16,21 @@ use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, Message, Mes
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
-/// A learner may be promoted once it has this much of the leader's log, tenths: etcd's figure.
+/// Share of the leader's log that a learner needs before it can be promoted, in tenths. The value is etcd's.
 const READY_TENTHS: u64 = 9;
 
 impl EventLoop {
-    /// Appends, as leader, a change of the members, unless something speaks against it.
+    /// Appends a membership change as leader, unless another change is pending or the cluster's health forbids it.
     pub(super) fn append_change(&mut self, entry: &Bytes) -> Appended {
         let command = entry::decode(entry).expect("what is not to be decoded is not proposed");
         let change = conf_change(&command.op).expect("only changes come here");
-        // raft would put an empty entry in the place of a second change; and one that leaves must not decide on others.
+        // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
+        // changes.
         let leaves = self.applier.state.is_removed(self.raft.raft.id);
         if leaves || self.raft.raft.has_pending_conf() {
             return Appended::No;
         }
-        // Who may not change anything is to be told that, and nothing of how the members are.
+        // An unauthorised caller must get the permission error from apply, and learn nothing about the members' health.
         let state = &self.applier.state;
         if state.permit(&command.caller, &command.op).is_ok()
             && let Some(hindrance) = self.hindrance(&command.op)
@@ -54,9 +55,9 @@ impl EventLoop {
         }
     }
 
-    /// Tells raft of changes that were accepted, but not that this member has been removed: raft-rs cannot lead without being
-    /// a member. Until it ends, it may count itself all the same, since a majority of before has somebody in any majority of
-    /// after.
+    /// Passes accepted membership changes to raft, except this member's own removal, because raft-rs cannot lead
+    /// without being a member. Until it stops, the member may safely count itself, since every quorum of the old
+    /// configuration overlaps every quorum of the new one.
     pub(super) fn tell_raft_of(&mut self, changes: &[ConfChangeV2]) -> Result<(), MemberError> {
         let own = self.raft.raft.id;
         for change in changes {
@@ -71,7 +72,8 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Tells reads whether they need a ReadIndex. Comes before anybody learns of what has been applied.
+    /// Publishes the index that lets reads skip the ReadIndex in a single-member cluster. Must run before the applied
+    /// entries become visible.
     pub(super) fn publish_sole_index(&self) {
         let (raft, state) = (&self.raft.raft, &self.applier.state);
         let meta = state.meta();
@@ -82,7 +84,8 @@ impl EventLoop {
         self.sole_index.store(index, Ordering::Release);
     }
 
-    /// In simulations, compares whom raft counts with whom a start would have it count. One that leaves starts no more.
+    /// In simulations, compares raft's configuration with the one that a restart would load. Skipped for a removed
+    /// member, which never restarts.
     pub(super) fn compare_members(&self) {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;
@@ -95,7 +98,8 @@ impl EventLoop {
         self.observer.observe(Observed::Compared { index, equal });
     }
 
-    /// As etcd's `mayAddMember`, `mayRemoveMember` and `isLearnerReady` (`server/etcdserver/server.go`).
+    /// Returns the reason why a membership change is unsafe now, if there is one. Follows etcd's `mayAddMember`,
+    /// `mayRemoveMember` and `isLearnerReady` (`server/etcdserver/server.go`).
     fn hindrance(&self, op: &Op) -> Option<Hindrance> {
         let Op::Member(op) = op else { return None };
         let is_away = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
@@ -105,9 +109,9 @@ impl EventLoop {
         let active = voters.iter().filter(|id| !is_away(**id)).count();
         let is_unhealthy = match op {
             MemberOp::Add(_) => active < voters.len(),
-            // That the last one may not go is decided with the log, however it is.
+            // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,
-            // One that is away is not missed.
+            // Removing an unreachable member cannot cost the quorum.
             MemberOp::Remove(id) => {
                 voters.contains(id) && !is_away(*id) && active - 1 <= (voters.len() - 1) / 2
             }
@@ -119,7 +123,8 @@ impl EventLoop {
         is_unhealthy.then_some(Hindrance::Unhealthy)
     }
 
-    /// The other voter that can lead soonest, if this member leads: one that answers, and has most of the log.
+    /// Returns the best voter to transfer leadership to, if this member is the leader. Prefers a responsive voter, and
+    /// then the one with the longest log.
     pub(super) fn successor(&self) -> Option<u64> {
         let raft = &self.raft.raft;
         if raft.state != StateRole::Leader {

@@ -1,5 +1,5 @@
-//! The one task that owns raft and the state. Each wake takes everything that waits, so that proposals share a
-//! transaction and a sync; then raft's `Ready` is worked off, step by step, in [`EventLoop::work_off`].
+//! The event loop: the single task that owns raft and the state. Each iteration drains the queued events, so that
+//! proposals share a transaction and a sync. It then processes raft's `Ready` in [`EventLoop::work_off`].
 
 mod defragment;
 mod members;
@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Events taken in one wake: enough to share a sync, and few enough that a tick is not late.
+/// Maximum number of events handled per iteration: enough to share a sync, and few enough not to delay a tick.
 const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
@@ -57,47 +57,48 @@ pub(super) struct EventLoop {
     pub(super) view: Setter<Arc<View>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// Whether the store is being built anew.
+    /// Whether the store is being defragmented.
     pub(super) defragments: Setter<bool>,
-    /// What reads wait for while the cluster has no other member.
+    /// Index that reads wait for instead of a ReadIndex in a single-member cluster; otherwise 0.
     pub(super) sole_index: Arc<AtomicU64>,
-    /// Proposals of other members that wait for the end of this wake.
+    /// Forwarded proposals that are appended once this iteration's events have been handled.
     pub(super) forwarded: Vec<Forwarded>,
-    /// The term in which this member led when the observer was last told, if it did.
+    /// Term in which this member is the leader, as last reported to the observer; `None` if it was not the leader.
     pub(super) led: Option<u64>,
     /// Ticks since this member was removed from the cluster.
     pub(super) farewell_ticks: u32,
-    /// What raft must be told, but not while a `Ready` is being worked off, and what the store is asked for then.
+    /// Calls to raft and store maintenance that must wait until the current `Ready` is processed.
     pub(super) later: Later,
 }
 
-/// raft may not be called between `ready` and `advance`, so some news waits until then.
+/// Work deferred until the current `Ready` is processed, because raft must not be called between `ready` and `advance`.
 #[derive(Default)]
 pub(super) struct Later {
-    /// Members whose messages were lost.
+    /// Peers whose messages were dropped.
     unreachable: BTreeSet<u64>,
-    /// Members whose snapshot cannot be sent.
+    /// Peers whose snapshot could not be sent.
     pub(super) snapshot_lost: BTreeSet<u64>,
-    /// Who leads, or what the leader can answer, has changed: an outstanding ReadIndex round is asked again.
+    /// Whether to retry the outstanding ReadIndex round, because the leader has changed or has become able to answer.
     ask_again: bool,
-    /// Whoever waits for the store to be built anew.
+    /// Callers that wait for defragmentation.
     defragment: Vec<oneshot::Sender<bool>>,
-    /// The log's entries up to this index are to go.
+    /// Index up to which the log is to be truncated.
     outlived: Option<u64>,
-    /// Versions that compactions have left to be removed.
+    /// Background removal of the versions that compactions made obsolete.
     sweeper: Sweeper,
 }
 
 impl EventLoop {
-    /// Runs until the member is told to stop. Whoever waits for an answer then learns that it has stopped.
+    /// Runs until shutdown. Callers that still wait for a response then get an error saying that the member has
+    /// stopped.
     ///
     /// # Errors
-    /// Why the member cannot go on.
+    /// Returns the fatal error that stopped the member.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
         self.observer
             .recalled(self.raft.raft.term, self.raft.raft.vote);
         if self.raft.store().voters() == [self.raft.raft.id] {
-            // Nobody else could answer, so there is nothing to wait for.
+            // The only voter need not wait for an election timeout.
             self.raft.campaign()?;
         }
         let mut events = Vec::with_capacity(EVENTS_PER_WAKE_MAX);
@@ -126,21 +127,21 @@ impl EventLoop {
         }
     }
 
-    /// Waits for events; not at all while raft or a compaction has something to do.
+    /// Waits for events. Does not block while raft or a compaction has work to do.
     async fn wait(&mut self, events: &mut Vec<Event>) {
         let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
             biased;
-            // A dropped sender counts as a stop: nobody could ever send one.
+            // A dropped sender counts as a stop, because no stop signal could ever arrive.
             _ = self.stop.wait_for(|stop| *stop) => events.push(Event::Stop),
-            // The caller looks.
+            // The caller checks for the storage failure.
             () = self.applier.storage.failed() => {}
             () = self.ticker.tick() => events.push(Event::Tick),
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
         if self.is_sweeping() {
-            // If a step takes longer than a heartbeat interval, a tick is always due, and the queue would never have its turn.
+            // If a step takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
             events.extend(waiting.take(EVENTS_PER_WAKE_MAX.saturating_sub(events.len())));
         }
@@ -179,7 +180,7 @@ impl EventLoop {
             Event::SnapshotPart { part, answer } => self.take_part(part, answer)?,
             Event::SnapshotSent { to, id, complete } => self.snapshot_sent(to, id, complete),
             Event::MoveLeader(to) => {
-                // A follower would pass it on to a leader whom nobody has asked.
+                // A follower would forward the transfer to a leader that did not receive the request.
                 if self.raft.raft.state == StateRole::Leader {
                     self.raft.transfer_leader(to);
                 }
@@ -189,7 +190,7 @@ impl EventLoop {
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
                 }
-                // Whoever asked may have gone.
+                // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
             Event::Defragment(caller) => self.later.defragment.push(caller),
@@ -199,12 +200,12 @@ impl EventLoop {
             }
             Event::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
-                // Whoever asked may have gone.
+                // The caller may have been dropped.
                 let _ = caller.send((self.applier.state.clone(), snapshot));
             }
             #[cfg(simulated)]
             Event::CompareDerived => self.applier.compare_derived(self.observer.as_ref())?,
-            // The caller ends the loop instead of coming here.
+            // `run` handles this event itself.
             Event::Stop => {}
         }
         Ok(())
@@ -214,8 +215,9 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         if self.applier.state.is_removed(self.raft.raft.id) {
-            // A removed member stays for an election timeout, so that the others hear of it: one that led is the only one to know
-            // that the change is committed, and without it they might still count on its vote.
+            // A removed member keeps running for one election timeout so that its peers learn of the removal. A removed
+            // leader may be the only member that knows the change is committed, and the others might otherwise still
+            // need its vote.
             self.farewell_ticks += 1;
             if self.farewell_ticks > self.peers.election_ticks() {
                 return Err(MemberError::Removed);
@@ -237,7 +239,7 @@ impl EventLoop {
         let state = &self.applier.state;
         let others = || self.peers.lowest_version(state.members().map(|(id, _)| id));
         if let Some(proposal) = self.version_keeper.tick(state, others) {
-            // All members have just said that they understand it.
+            // No version check is needed: all members have just reported that they support the new version.
             self.proposals.add(proposal);
         }
         Ok(())
@@ -252,7 +254,7 @@ impl EventLoop {
                     question.data = self.barriers.stamp(&question.data).into();
                 }
             }
-            // raft refuses what is stale or unexpected, which on a network is nothing special.
+            // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
                 tracing::debug!(%reason, "raft refused a message");
             }
@@ -260,19 +262,20 @@ impl EventLoop {
         self.check_log()
     }
 
-    /// Begins a ReadIndex round if one is due.
+    /// Starts a ReadIndex round if one is due.
     fn ask(&mut self) {
         if let Some(context) = self.barriers.begin() {
             self.raft.read_index(context);
         }
     }
 
-    /// Works off one `Ready`. The order matters.
+    /// Processes one `Ready`. The order of the steps matters; see `ARCHITECTURE.md`.
     async fn work_off(&mut self) -> Result<(), MemberError> {
         let mut ready = self.raft.ready();
         self.check_log()?;
         if let Some(soft_state) = ready.ss() {
-            // A new leader need not refuse what the old one refused, and knows nothing of what the old one was asked.
+            // A new leader may accept proposals that the old one dropped, and it has not seen the pending ReadIndex
+            // request.
             if soft_state.leader_id != INVALID_ID {
                 self.proposals.try_refused_again();
                 self.later.ask_again = true;
@@ -282,8 +285,8 @@ impl EventLoop {
         for read in ready.take_read_states() {
             self.barriers.answered(&read.request_ctx, read.index);
         }
-        // A leader's appends leave before its own disk has them: it counts its own vote only after `advance`, and so the
-        // disks of all members work at the same time.
+        // A leader sends appends before it has synced them itself, so that all members write in parallel. This is safe
+        // because it counts its own copy towards the quorum only after `advance`.
         self.send(ready.take_messages());
         if let Some(snapshot) = self.staged(ready.snapshot())? {
             let hard_state = ready.hs().cloned();
@@ -295,7 +298,7 @@ impl EventLoop {
             self.later.sweeper.reset();
             self.publish(done).await?;
         }
-        // A quorum has these, so whoever waits for them need not wait for the disk again.
+        // These entries are durable on a quorum, so their callers need not wait for the sync below.
         self.apply(&ready.take_committed_entries()).await?;
         let (entries, hard_state) = (ready.take_entries(), ready.hs().cloned());
         let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
@@ -303,7 +306,7 @@ impl EventLoop {
             .applier
             .append(entries, hard_state, ready.must_sync(), log, observer);
         appended.await?;
-        // Votes and acknowledgements promise what is durable only now.
+        // Votes and acknowledgements may be sent only now that their data is durable.
         self.send(ready.take_persisted_messages());
         let mut light = self.raft.advance(ready);
         self.check_log()?;
@@ -311,7 +314,7 @@ impl EventLoop {
         self.apply(&light.take_committed_entries()).await?;
         self.raft.advance_apply();
         self.tell_raft();
-        // What a new term gave back, or a freed window lets in, need not wait for the next event.
+        // Proposals that a new term made retryable, or that fit again, need not wait for the next event.
         self.propose();
         self.ask();
         Ok(())
@@ -342,7 +345,7 @@ impl EventLoop {
         if cfg!(simulated) && done.members_decided {
             self.compare_members();
         }
-        // A caller that has been answered must find its own write in any later view: publish, then answer.
+        // Publish before responding, so that a caller sees its own write in every later view.
         self.publish(done).await
     }
 
@@ -374,17 +377,17 @@ impl EventLoop {
         self.watches
             .announce(done.happened, done.installed, view, &self.view);
         self.observer.observe(Observed::Published { index });
-        // A caller's next write is held against the quota with this one counted.
+        // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();
         for (answer, outcome) in done.answers {
-            // A caller whose time is over has gone.
+            // The caller may have timed out.
             let _ = answer.send(Ok(outcome));
         }
         if self.raft.raft.state == StateRole::Leader {
-            // What was refused because too much was uncommitted may fit now.
+            // Proposals dropped because of the limit on uncommitted entries may fit now.
             self.proposals.try_refused_again();
         }
-        // Once it has committed in its own term, the leader answers.
+        // A leader answers ReadIndex requests only after it has committed an entry in its own term.
         self.later.ask_again |= done.term_began;
         Ok(())
     }
@@ -425,7 +428,7 @@ impl EventLoop {
         }
     }
 
-    /// A store that fails while raft reads from it cannot tell raft, so it is asked here.
+    /// Returns any store failure that occurred while raft read the log. Such failures cannot be reported through raft.
     pub(super) fn check_log(&self) -> Result<(), MemberError> {
         self.raft
             .store()
@@ -433,7 +436,8 @@ impl EventLoop {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// A reader that finds the store corrupt can refuse its own call only; the next one may be given something wrong.
+    /// Returns any store failure that a reader found. A reader can fail only its own call, so the member must stop
+    /// before another call reads corrupt data.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))

@@ -1,4 +1,4 @@
-//! Hands waiting proposals to raft, or forwards them to the leader.
+//! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
 use crate::node::conf_change::{Appended, Hindrance};
@@ -9,11 +9,12 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
 
-/// Bytes of entries proposed to raft in one message, which becomes one append to each follower.
+/// Maximum size of the entries proposed to raft in one message, in bytes. Each message becomes one append to each
+/// follower.
 pub(in crate::node) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 impl EventLoop {
-    /// Hands everything that waits to the leader: to raft if that is this member, else to the member that is.
+    /// Passes all pending proposals to raft if this member is the leader, and otherwise forwards them to the leader.
     pub(super) fn propose(&mut self) {
         let term = self.raft.raft.term;
         if self.raft.raft.state == StateRole::Leader {
@@ -29,7 +30,7 @@ impl EventLoop {
         }
     }
 
-    /// Appends, as leader of `term`, own and forwarded proposals, in as few messages to raft as their size allows.
+    /// Appends local and forwarded proposals as leader of `term`, in as few raft messages as their size allows.
     fn append(&mut self, term: u64) {
         let mut batch = Batch::default();
         for proposal in self.proposals.send(term) {
@@ -99,7 +100,7 @@ impl EventLoop {
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.raft.raft.id;
         message.set_entries(batch.entries.into());
-        // Too much is uncommitted: a definite refusal of the whole batch.
+        // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
             Ok(()) => Appended::Yes,
             Err(_) => Appended::No,
@@ -124,7 +125,7 @@ impl EventLoop {
     }
 }
 
-/// Proposals for one message to raft.
+/// Proposals that are passed to raft in one message.
 #[derive(Default)]
 struct Batch {
     entries: Vec<Entry>,
@@ -134,8 +135,8 @@ struct Batch {
 
 /// Source of a proposal, which receives its result.
 enum Origin {
-    /// A call of this member.
+    /// A local call, identified by its request id.
     Own(u64),
-    /// Another member.
+    /// A peer that forwarded the proposal and waits for the result.
     Peer(oneshot::Sender<Appended>),
 }

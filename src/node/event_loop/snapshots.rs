@@ -1,4 +1,4 @@
-//! What the event loop does with snapshots: takes those that come, and sends those that raft wants sent.
+//! Snapshot handling in the event loop: receives snapshots from the leader and sends those that raft requests.
 
 use super::EventLoop;
 use crate::node::failure::MemberError;
@@ -10,7 +10,7 @@ use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tokio::sync::oneshot;
 
 impl EventLoop {
-    /// Takes a part of a snapshot. The last one lets raft hear of it.
+    /// Stages a received snapshot part. After the last part, passes the snapshot message to raft.
     pub(super) fn take_part(
         &mut self,
         part: pb::SnapshotPart,
@@ -28,11 +28,11 @@ impl EventLoop {
             }
             self.check_log()?;
             if self.raft.snap().is_none() {
-                // It was too old, or the log has caught up: raft has told the leader.
+                // The snapshot was stale, or the log has caught up. Raft has already responded to the leader.
                 self.inbox.discard(&self.applier.storage)?;
             }
         }
-        // A sender that is gone asks again.
+        // If the sender has disconnected, it will retry.
         let _ = answer.send(taken.progress);
         Ok(())
     }
@@ -46,10 +46,10 @@ impl EventLoop {
         }
     }
 
-    /// What of a `Ready` is to be installed.
+    /// Returns the metadata of the snapshot that a `Ready` asks to install, or `None` if there is none.
     ///
     /// # Errors
-    /// [`MemberError::NotStaged`] for a snapshot that has not come through the inbox.
+    /// Returns [`MemberError::NotStaged`] if the inbox has not staged that snapshot.
     pub(super) fn staged(
         &mut self,
         snapshot: &Snapshot,
@@ -66,7 +66,7 @@ impl EventLoop {
         Ok(Some(metadata.clone()))
     }
 
-    /// Begins to send the snapshots among raft's messages; gives the other messages.
+    /// Starts a transfer for each snapshot among `messages`, and returns the other messages.
     pub(super) fn send_snapshots(&mut self, messages: Vec<Message>) -> Vec<Message> {
         let is_snapshot = |message: &Message| message.get_msg_type() == MessageType::MsgSnapshot;
         let (snapshots, others): (Vec<_>, Vec<_>) = messages.into_iter().partition(is_snapshot);
@@ -74,14 +74,14 @@ impl EventLoop {
             let offer = self.raft.mut_store().offers().send(message.to);
             let is_sent = offer.is_some_and(|offer| self.peers.send_snapshot(&message, offer));
             if !is_sent {
-                // Raft waits for a word about every snapshot.
+                // Raft waits for a status report on every snapshot.
                 self.later.snapshot_lost.insert(message.to);
             }
         }
         others
     }
 
-    /// A transfer has ended; raft goes on with that member, or tries again.
+    /// Reports the end of a snapshot transfer to raft, which then resumes replication to that member or retries.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, complete: bool) {
         if let Some(index) = self.raft.mut_store().offers().ended(to, id, complete) {
             self.observer.observe(Observed::SnapshotSent { to, index });
@@ -104,7 +104,7 @@ impl EventLoop {
         Ok(self.inbox.tick(standing, &self.applier.storage)?)
     }
 
-    /// This member leads no more: what it offered is the new leader's concern.
+    /// Aborts all snapshot transfers and drops the offers after this member has lost leadership.
     pub(super) fn withdraw_snapshots(&mut self) {
         self.peers.end_transfers();
         self.raft.mut_store().offers().withdraw();

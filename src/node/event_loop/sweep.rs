@@ -1,4 +1,4 @@
-//! The event loop's part in completing a compaction: one step of the sweeper between two batches of raft.
+//! Runs the compaction sweeper in the event loop, one step between two raft batches.
 
 use super::EventLoop;
 use crate::node::apply::Done;
@@ -11,7 +11,7 @@ impl EventLoop {
         self.later.sweeper.has_work(&self.applier.state)
     }
 
-    /// Takes one step if a compaction is incomplete.
+    /// Performs one sweep step if a compaction is incomplete.
     pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
         if self.is_sweeping() {
             let step = self.later.sweeper.step(&mut self.applier.state);
@@ -20,7 +20,8 @@ impl EventLoop {
                 .remove_versions(&step.writes, step.sync)
                 .await?;
             if step.frees {
-                // The last view holds on to what was removed. Releasing that for all steps at once would stall the loop.
+                // The published view pins the removed data. Release it after each step, because freeing it all at once
+                // would stall the loop.
                 self.publish(Done::nothing_new()).await?;
             }
         }

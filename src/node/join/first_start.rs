@@ -1,6 +1,8 @@
-//! The first start of a member that founds a cluster with others. Its data may also be lost, with votes and acknowledgements on which
-//! the others rely: a majority that it completes then would not know what clients were told of. So it waits until as many members as
-//! make a majority with it have said that they do not know it, or have no data either.
+//! First start of a member that bootstraps a cluster with other members.
+//!
+//! A member without data may have lost it, including votes and acknowledgements that its peers rely on. A quorum that
+//! includes such a member could lose acknowledged writes. The member therefore waits until enough peers to form a
+//! quorum with it report that they do not know it, or have no data either.
 
 use super::{ask, lost, others};
 use crate::config::{Age, Config, Member as ConfigMember};
@@ -21,17 +23,17 @@ use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-/// How often the log says for whom the member waits.
+/// Interval between log messages that list the peers this member waits for.
 const REMINDER: Duration = Duration::from_secs(5);
 
-/// What others ask whoever has no data.
+/// Path of the only peer RPC that a member without data answers.
 const MEMBERS: &str = "/gatehousepb.Peer/Members";
 
-/// Asks the other members until enough of them have answered. Tells `waits` for whom it waits, whenever that changes, and an empty
-/// text when it is over.
+/// Polls the peers until enough of them confirm that this member has not run before. Calls `waits` with a status
+/// message whenever the set of awaited peers changes, and with an empty string when the wait is over.
 ///
 /// # Errors
-/// [`MemberError::CannotJoin`] if one knows this member from before.
+/// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
 pub async fn ask_others(
     config: &Config,
     age: Age,
@@ -90,7 +92,8 @@ pub async fn ask_others(
     }
 }
 
-/// Whether a member that answered so knows this one from before: by where clients reach it, which it makes known at its start.
+/// Whether a peer's response shows that this member has run before, because it contains the client URLs that the member
+/// publishes at startup.
 fn is_known(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     if answer.cluster_id != config.cluster_id {
         return Err(another_cluster(config.cluster_id, answer.cluster_id));
@@ -100,7 +103,8 @@ fn is_known(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     Ok(answer.members.iter().any(has_run))
 }
 
-/// What other members hear from one that waits: it knows nobody.
+/// Returns the peer router of a member that waits before its first start. It reports an empty member list and rejects
+/// all other calls as unavailable.
 pub fn blank_answers(cluster_id: u64) -> Router {
     let members = move |request: HttpRequest| async move {
         let nobody = MembersResponse {

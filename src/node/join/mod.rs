@@ -1,5 +1,6 @@
-//! What a member without data asks the others before it creates its store. One that joins a running cluster finds out which that
-//! is, and who it is in it; one that is to found a cluster must not have been in it before.
+//! Checks that a member without data makes with its peers before it creates its store. A member that joins a running
+//! cluster fetches the cluster id and its own id. A member that bootstraps a cluster verifies that it has not run in it
+//! before.
 
 pub(super) mod first_start;
 
@@ -14,10 +15,10 @@ use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
 use tokio::time::Instant;
 
-/// Completes `config` with the ids that the cluster knows.
+/// Fetches the cluster id and this member's id from the peers and stores them in `config`.
 ///
 /// # Errors
-/// [`MemberError::CannotJoin`] if nobody has told them within the time of a request.
+/// Returns [`MemberError::CannotJoin`] if no peer supplies the ids within the request timeout.
 pub(super) async fn identify(
     config: &mut Config,
     version: Version,
@@ -51,18 +52,19 @@ pub(super) async fn identify(
     }
 }
 
-/// Whether the others can tell later that this member has run: by where clients reach it, which it makes known at its start.
+/// Whether peers can later recognise that this member has run. They do so by the client URLs that it publishes at
+/// startup.
 pub(super) fn leaves_traces(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
 
-/// Every member that the cluster is created with but this one.
+/// Returns the initial members other than this one.
 fn others(config: &Config) -> impl Iterator<Item = &ConfigMember> {
     let others = config.members.iter();
     others.filter(|member| member.id != config.member_id)
 }
 
-/// What to do about a member whose data is gone.
+/// Returns the error message for a member that has run before and has lost its data.
 fn lost(member_id: u64) -> String {
     format!("member {member_id:016x} has run before, and its data is not here: {REPLACE}")
 }
@@ -83,7 +85,7 @@ async fn ask(
     Ok(answer.into_inner())
 }
 
-/// The ids of the cluster and of its member that is reached at `own`, or at one of them.
+/// Returns the cluster id and the id of the member that has one of the comma-separated peer addresses in `own`.
 fn find(known: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
     let is_own = |member: &&rpc::Member| {
         let mut urls = member.peer_ur_ls.iter();
@@ -93,7 +95,7 @@ fn find(known: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
         None => Err(format!(
             "the cluster has no member with the peer URL of this one, {own}: add it first"
         )),
-        // Its votes and acknowledgements are gone with its data, and the others rely on them.
+        // A member with a name has run before. It has lost votes and acknowledgements that its peers rely on.
         Some(member) if !member.name.is_empty() => Err(lost(member.id)),
         Some(member) => Ok((known.cluster_id, member.id)),
     }

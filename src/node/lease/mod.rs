@@ -1,6 +1,6 @@
-//! Ends leases that nobody renews: the leader proposes it, and whether a renewal came first is decided when the entry is
-//! applied. Now and then it also notes in the log how much is left of long leases, so that they do not start anew with
-//! every restart.
+//! Lease expiry. The leader proposes the expiry of leases that are not renewed, and apply decides whether a renewal
+//! came first. The leader also checkpoints the remaining time of long leases in the log, so that a restart does not
+//! reset them to their full TTL.
 
 pub(in crate::node) mod times;
 
@@ -15,16 +15,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use times::{Due, Times};
 
-/// Leases that are being ended at the same time; more wait for the next tick.
+/// Maximum number of lease expiries in flight. Further expiries wait for the next tick.
 const EXPIRIES_MAX: usize = 1000;
 
-/// How much time of a lease may be given again because of restarts: etcd's `--experimental-lease-checkpoint-interval`.
+/// Maximum time that a restart can add to a lease: etcd's `--experimental-lease-checkpoint-interval`.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Leases in one checkpoint.
+/// Maximum number of leases in one checkpoint entry.
 const CHECKPOINTS_MAX: usize = 1000;
 
-/// When leases are due, for the event loop, which keeps it, and for calls that ask.
+/// Lease deadlines on this member's clock. The event loop updates them and calls read them.
 #[derive(Debug)]
 pub(in crate::node) struct LeaseClock {
     clock: Clock,
@@ -37,28 +37,29 @@ impl LeaseClock {
         LeaseClock { clock, times }
     }
 
-    /// How long a lease lives on without a renewal, by this member's clock.
+    /// Returns the remaining time of lease `id` by this member's clock, or `None` if the lease is unknown.
     pub(in crate::node) fn left(&self, id: i64) -> Option<Duration> {
         self.times().left(self.clock.mono(), id)
     }
 
     fn times(&self) -> MutexGuard<'_, Times> {
-        // Nothing in there panics half-way but a lack of memory.
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+/// Proposes lease expiries, lease checkpoints and the expiry of v2 keys while this member is the leader.
 pub(in crate::node) struct LeaseKeeper {
     clock: Arc<LeaseClock>,
     errands: Errands,
-    /// How long whoever renews may need to find a new leader.
+    /// Election timeout: the time that a client may need to find a new leader before it can renew.
     election: Duration,
-    /// The term in which this member leads, if it does.
+    /// Term in which this member is the leader; `None` if it is not.
     leads: Option<u64>,
-    /// What has been proposed, by lease.
+    /// Pending expiry proposals, by lease id.
     expiries: BTreeMap<i64, (Due, Errand)>,
     checkpoint: Option<Errand>,
-    /// What ends keys of the v2 API, which say themselves when.
+    /// Pending proposal to expire v2 keys, which carry their own expiry times.
     keys: Option<Errand>,
     looked: Duration,
 }
@@ -81,8 +82,8 @@ impl LeaseKeeper {
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does. A new leader leaves those who renew the time of an
-    /// election to find it.
+    /// Records the term in which this member is the leader, or `None` if it is not. A new leader expires no lease for
+    /// one election timeout, so that clients can find it and renew.
     pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
         if self.leads == term {
             return;
@@ -96,7 +97,7 @@ impl LeaseKeeper {
         }
     }
 
-    /// Takes note of what entries did to leases.
+    /// Updates the deadlines after applied entries have changed leases.
     pub(in crate::node) fn applied(&mut self, changes: Vec<(i64, Option<LeaseRecord>)>) {
         if changes.is_empty() {
             return;
@@ -108,16 +109,16 @@ impl LeaseKeeper {
         }
     }
 
-    /// The state has been replaced by a snapshot's.
+    /// Rebuilds the deadlines after a snapshot has replaced the state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
         *self.clock.times() = Times::restore(now, state.leases());
     }
 
-    /// What is to be proposed now.
+    /// Returns the expiry and checkpoint proposals that are due.
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
-        // Whoever stood still reads first what others have sent to it meanwhile.
+        // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
         let stood_still = self.looked + self.election < now;
         self.looked = now;
         if self.leads.is_none() || stood_still {
@@ -129,7 +130,7 @@ impl LeaseKeeper {
         proposals
     }
 
-    /// Ends keys of the v2 API by the time of day, in which they say when they end.
+    /// Proposes the expiry of the v2 keys that are due. Their expiry times are wall-clock times.
     fn end_keys(&mut self, state: &V2) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
         if state.next_end().is_none_or(|end| end > now) {

@@ -1,5 +1,5 @@
-//! When each lease is due, by this member's own monotonic clock. Every member keeps this, so that whoever becomes the leader
-//! knows it; the log says only that leases were granted, renewed and ended. Time is an argument.
+//! Lease deadlines on this member's monotonic clock. The log records only grants, renewals and revocations, so every
+//! member tracks deadlines in case it becomes the leader. The caller passes in the time.
 
 use crate::state::LeaseRecord;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(in crate::node) struct Times {
     leases: BTreeMap<i64, Time>,
-    /// The same in the order of time.
+    /// Deadline and id of each lease, ordered by deadline.
     order: BTreeSet<(Duration, i64)>,
 }
 
@@ -19,17 +19,17 @@ struct Time {
     deadline: Duration,
 }
 
-/// A lease whose time is over.
+/// A lease whose deadline has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::node) struct Due {
     pub(in crate::node) id: i64,
-    /// Log index of its last renewal.
+    /// Log index of the lease's last renewal.
     pub(in crate::node) renewed_index: u64,
 }
 
 impl Times {
-    /// What is known after a start or a snapshot: how long ago each lease was renewed is not, so that each gets the time
-    /// of its last checkpoint, or all of it.
+    /// Rebuilds the deadlines after a restart or a snapshot. The time of each lease's last renewal is unknown, so a
+    /// lease gets the remaining time of its last checkpoint, or else its full TTL.
     pub(in crate::node) fn restore(now: Duration, leases: BTreeMap<i64, LeaseRecord>) -> Times {
         let mut times = Times::default();
         for (id, record) in leases {
@@ -38,7 +38,8 @@ impl Times {
         times
     }
 
-    /// An entry that has been applied by now left the lease like this. `None`: it has ended.
+    /// Updates the deadline of lease `id` after an entry changed it. A `record` of `None` means that the lease was
+    /// deleted.
     pub(in crate::node) fn applied(&mut self, now: Duration, id: i64, record: Option<LeaseRecord>) {
         let known = self.leases.get(&id).copied();
         let Some(record) = record else {
@@ -50,14 +51,14 @@ impl Times {
         };
         let renewed = known.filter(|known| known.record.renewed_index == record.renewed_index);
         let deadline = match renewed {
-            // A checkpoint tells nothing to those who have seen the renewal themselves.
+            // A checkpoint does not move the deadline on a member that has seen the renewal itself.
             Some(known) => known.deadline,
             None => now + time_left(&record),
         };
         self.set(id, Time { record, deadline });
     }
 
-    /// Puts off what is due before `earliest`.
+    /// Postpones every deadline before `earliest` to `earliest`.
     pub(in crate::node) fn put_off(&mut self, earliest: Duration) {
         let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
         for id in early {
@@ -67,7 +68,7 @@ impl Times {
         }
     }
 
-    /// What is due, the longest overdue first.
+    /// Returns the expired leases, the longest overdue first.
     pub(in crate::node) fn due(&self, now: Duration) -> impl Iterator<Item = Due> {
         self.until(now).map(|(_, id)| Due {
             id: *id,
@@ -75,13 +76,14 @@ impl Times {
         })
     }
 
-    /// How long a lease lives on without a renewal.
+    /// Returns the remaining time of lease `id`, or `None` if the lease is unknown.
     pub(in crate::node) fn left(&self, now: Duration, id: i64) -> Option<Duration> {
         let time = self.leases.get(&id)?;
         Some(time.deadline.saturating_sub(now))
     }
 
-    /// Leases of which much less is left than the log knows, each with the seconds that are: `interval` or more.
+    /// Returns the id and remaining seconds of each lease that needs a checkpoint, because its remaining time is at
+    /// least `interval` below the time recorded in the log.
     pub(in crate::node) fn checkpoints(
         &self,
         now: Duration,
@@ -108,7 +110,7 @@ impl Times {
     }
 }
 
-/// What a lease has left by the log alone.
+/// Returns the remaining time that the log records for a lease: its last checkpoint, or else its TTL.
 fn time_left(record: &LeaseRecord) -> Duration {
     let seconds = if record.remaining_ttl > 0 {
         record.remaining_ttl

@@ -1,22 +1,24 @@
-//! Looks at messages before raft does. raft-rs panics on a message that contradicts what it knows; such a message is
-//! either rubbish, which is dropped, or proof that this member's disk lost something, and then the member stops.
+//! Validates incoming messages before raft sees them, because raft-rs panics on a message that contradicts its state.
+//! Such a message is either invalid and is dropped, or proves that this member's disk has lost data, which stops the
+//! member.
 
 use crate::node::failure::MemberError;
 use crate::node::log::Log;
 use raft::RawNode;
 use raft::eraftpb::{Message, MessageType};
 
-/// Whether raft may see `message`.
+/// Returns whether `message` is safe to pass to raft.
 ///
 /// # Errors
-/// [`MemberError::LostEntries`] and [`MemberError::Forked`].
+/// Returns [`MemberError::LostEntries`] if the message shows that acknowledged entries are missing, and
+/// [`MemberError::Forked`] if it conflicts with a committed entry.
 pub(in crate::node) fn admit(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberError> {
     match message.get_msg_type() {
         MessageType::MsgAppend => admit_append(raft, message),
         MessageType::MsgHeartbeat => admit_heartbeat(raft, message),
-        // raft takes the context out of the only entry.
+        // Raft reads the context from the message's only entry.
         MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => Ok(message.entries.len() == 1),
-        // A member cannot have stored in this term what this leader has not sent in it.
+        // In the current term, a follower cannot acknowledge an index beyond the end of this leader's log.
         MessageType::MsgAppendResponse => {
             let stale = message.term != raft.raft.term;
             Ok(stale || message.reject || message.index <= raft.raft.raft_log.last_index())
@@ -26,10 +28,11 @@ pub(in crate::node) fn admit(raft: &RawNode<Log>, message: &Message) -> Result<b
         | MessageType::MsgRequestPreVote
         | MessageType::MsgRequestPreVoteResponse
         | MessageType::MsgHeartbeatResponse => Ok(true),
-        // A leader hands over to this member. Late, it would end the peace of a later term.
+        // A leader is transferring leadership to this member. A delayed message would trigger a needless election in a
+        // later term.
         MessageType::MsgTimeoutNow => Ok(message.term == raft.raft.term),
-        // Proposals and snapshots come as calls of their own; leadership is handed over where it is; the rest is raft talking to
-        // itself.
+        // Proposals and snapshots arrive as separate RPCs, and only the leader itself starts a leadership transfer. The
+        // remaining types are local to raft.
         MessageType::MsgPropose
         | MessageType::MsgSnapshot
         | MessageType::MsgTransferLeader
@@ -56,7 +59,7 @@ fn admit_append(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberEr
             continue;
         }
         let committed = raft.raft.raft_log.term(entry.index)?;
-        // 0 stands for an entry that has been compacted.
+        // Term 0 means that the entry has been compacted.
         if committed != 0 && committed != entry.term {
             let (index, leaders) = (entry.index, entry.term);
             return Err(MemberError::Forked {
@@ -71,7 +74,7 @@ fn admit_append(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberEr
 
 fn admit_heartbeat(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberError> {
     let last_index = raft.raft.raft_log.last_index();
-    // A leader names no commit index beyond what this member has acknowledged.
+    // A leader never sends a commit index beyond the index that this member has acknowledged.
     if message.term >= raft.raft.term && message.commit > last_index {
         return Err(MemberError::LostEntries {
             acknowledged: message.commit,

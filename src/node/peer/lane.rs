@@ -1,25 +1,25 @@
-//! The two connections from one member to another, and the metadata that describes a stream on them.
+//! The two connections (lanes) from one member to another, and the metadata that names a stream's lane.
 //!
-//! Everything goes over the main connection until that carries bulk data. From then on a second connection takes the messages on
-//! which leadership depends, because within one TCP connection nothing can overtake data that has been written already.
+//! All messages use the main connection until it carries bulk data. From then on, heartbeats and ReadIndex messages use
+//! a second connection, because within one TCP connection they cannot overtake data that has already been written.
 
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// Metadata that names the lane of a stream. A sender that sets it also accepts empty frames in the response.
+/// Metadata key that names the lane of a stream. A sender that sets it also accepts empty frames in the response.
 const LANE: &str = "gatehouse-lane";
 
-/// One of the two connections.
+/// One of the two connections to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Appends, votes, snapshots and forwarded proposals.
+    /// Carries appends, votes, snapshots and forwarded proposals.
     Main,
-    /// Heartbeats and ReadIndex messages.
+    /// Carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
 impl Lane {
-    /// The lane that `message` takes if both are connected.
+    /// Returns the lane that `message` uses when both connections are up.
     pub(super) fn of_message(message: &Message) -> Lane {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
@@ -30,7 +30,7 @@ impl Lane {
         }
     }
 
-    /// The lane that a sender has named; `None` for a sender of an earlier release.
+    /// Returns the lane named in a stream's metadata, or `None` for a sender of an earlier release.
     pub(super) fn of_stream(metadata: &MetadataMap) -> Option<Lane> {
         let is_heartbeat = metadata.get(LANE)? == Lane::Heartbeat.name();
         Some(if is_heartbeat {
@@ -40,7 +40,7 @@ impl Lane {
         })
     }
 
-    /// Names the lane in the request that opens a stream.
+    /// Adds the lane to the metadata of the request that opens a stream.
     pub(super) fn announce(self, metadata: &mut MetadataMap) {
         metadata.insert(LANE, MetadataValue::from_static(self.name()));
     }

@@ -1,13 +1,13 @@
-//! What a simulation is told of a raft message.
+//! Summarises raft messages for the simulator's message observer.
 
 use crate::mail::Letter;
 use raft::eraftpb::{Message, MessageType};
 
-/// `message` without what its entries say.
+/// Returns a summary of `message`, without the contents of its entries.
 pub(super) fn letter(message: &Message) -> Letter {
     let index = match message.get_msg_type() {
         MessageType::MsgSnapshot => message.get_snapshot().get_metadata().index,
-        // Where the sender's log ends or goes apart, which tells more than what it refuses.
+        // The hint shows where the follower's log ends or diverges, which is more useful than the rejected index.
         MessageType::MsgAppendResponse if message.reject => message.reject_hint,
         _ => message.index,
     };
@@ -41,7 +41,7 @@ fn kind(message: &Message) -> &'static str {
         (MessageType::MsgTimeoutNow, _) => "timeout-now",
         (MessageType::MsgTransferLeader, _) => "transfer-leader",
         (MessageType::MsgPropose, _) => "prop",
-        // What raft tells itself.
+        // These message types are local to raft.
         (
             MessageType::MsgHup
             | MessageType::MsgBeat

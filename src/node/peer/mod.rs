@@ -1,7 +1,9 @@
-//! Connections to the other members: one task and one stream for each of them, and a second for heartbeats where needed ([`lane`]).
+//! Connections to peers. Each peer has one task and one stream, plus a second pair for heartbeats where needed
+//! ([`lane`]).
 //!
-//! raft copes with lost messages, so nothing here waits: a full mailbox loses messages and says so, a broken stream loses
-//! what was in it and is opened again. Proposals for the leader are calls of their own on the same connection, one for all that wait.
+//! Raft tolerates lost messages, so nothing here blocks. A full mailbox drops messages and reports the peer as
+//! unreachable. A broken stream loses the messages in flight and is reopened. Proposals are forwarded to the leader in
+//! batches, as separate RPCs on the same connection.
 
 pub(in crate::node) mod guard;
 mod lane;
@@ -40,58 +42,58 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Messages that wait for a member's stream. Twice raft's window of unanswered appends.
+/// Capacity of the send queue for one peer stream: twice raft's window of unacknowledged appends.
 const MAILBOX_MESSAGES_MAX: usize = 1024;
 
-/// Bytes for one member within one tick from which heartbeats get a connection of their own.
+/// Bytes sent to one peer within one tick at which heartbeats get a connection of their own.
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
-/// The other members.
+/// Outgoing connections to all peers.
 pub(in crate::node) struct Peers {
     cluster_id: u64,
     member_id: u64,
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
-    /// Where others reach this member.
+    /// This member's peer URL.
     own_url: String,
     links: BTreeMap<u64, Link>,
     events: mpsc::Sender<Event>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
-    /// This member's.
+    /// This member's version.
     version: Version,
-    /// The cluster's, as a number.
+    /// The cluster version, as a number.
     cluster_version: Arc<AtomicU32>,
 }
 
 struct Link {
-    /// Where the member is reached: at any of these.
+    /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
     main: Outbox,
-    /// Exists once the main connection has carried bulk data.
+    /// Separate connection for heartbeats, opened once the main connection has carried bulk data.
     heartbeats: Option<Outbox>,
     /// Bytes of entries sent since the last tick.
     tick_bytes: usize,
     appends: RepeatedAppends,
-    /// When a heartbeat was sent that has not been answered.
+    /// Send time of the oldest unanswered heartbeat.
     beat: Option<Duration>,
-    /// The snapshot on its way, if one is.
+    /// Task of the snapshot transfer in progress, if any.
     transfer: Option<JoinHandle<()>>,
-    /// Ticks since something came from there.
+    /// Ticks since the last message from the peer.
     silent_ticks: u32,
 }
 
-/// The sending end of one connection. Its task ends when this is dropped.
+/// The sending end of one peer connection. Dropping it ends the connection's task.
 struct Outbox {
     mailbox: mpsc::Sender<(Message, Mark)>,
     channel: Channel,
-    /// Version that the member reported when this one connected, as a number; [`NO_VERSION`] while they are not connected.
+    /// Version that the peer reported on connecting, as a number; [`NO_VERSION`] while it is disconnected.
     version: Arc<AtomicU32>,
 }
 
 impl Peers {
-    /// Nobody so far.
+    /// Creates a transport without any peers.
     pub(in crate::node) fn new(
         config: &Config,
         tls: Option<ClientTls>,
@@ -114,7 +116,7 @@ impl Peers {
         }
     }
 
-    /// Has a way to each of `members` but this one, and to nobody else.
+    /// Updates the links to match `members`: connects to every other member and drops all remaining links.
     pub(in crate::node) fn follow<'a>(
         &mut self,
         members: impl Iterator<Item = (u64, &'a MemberRecord)>,
@@ -138,13 +140,13 @@ impl Peers {
         self.metrics.peers.keep(|id| self.links.contains_key(&id));
     }
 
-    /// Sends nothing any more to members that do not understand this version.
+    /// Records the cluster version. Streams to peers with an older version are not opened.
     pub(in crate::node) fn cluster_has(&self, version: Version) {
         self.cluster_version
             .store(version.number(), Ordering::Relaxed);
     }
 
-    /// The lowest version of `members` but this one, if all are connected.
+    /// Returns the lowest version among this member and `members`, or `None` if any of them is not connected.
     pub(in crate::node) fn lowest_version(
         &self,
         members: impl Iterator<Item = u64>,
@@ -157,7 +159,7 @@ impl Peers {
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
     }
 
-    /// Has a way to a member that is not known here yet, so that it gets answers.
+    /// Connects to a peer that is not in the local membership yet, so that its messages can be answered.
     pub(in crate::node) fn meet(&mut self, id: u64, url: &str) {
         if id != self.member_id
             && let Some(address) = address_in(url)
@@ -166,7 +168,7 @@ impl Peers {
         }
     }
 
-    /// Starts a task for a member, unless there is one; it ends when its link is dropped.
+    /// Creates a link to peer `id` unless one exists. The link's task ends when the link is dropped.
     fn connect(&mut self, id: u64, addresses: Vec<String>) {
         if self.links.contains_key(&id) {
             return;
@@ -181,13 +183,14 @@ impl Peers {
             metrics,
             beat: None,
             transfer: None,
-            // Nothing has come yet.
+            // The peer counts as silent until its first message.
             silent_ticks: u32::MAX,
         };
         self.links.insert(id, link);
     }
 
-    /// Counts bytes for the main connection to a member, and opens the one for heartbeats once they are many.
+    /// Counts bytes sent on the main connection to a peer, and opens the heartbeat connection once they reach
+    /// `BULK_BYTES_PER_TICK`.
     fn count_bulk(&mut self, id: u64, bytes: usize) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -240,7 +243,7 @@ impl Peers {
         }
     }
 
-    /// The election timeout in ticks, and at least ten.
+    /// Returns the election timeout in ticks, but at least ten.
     pub(in crate::node) fn election_ticks(&self) -> u32 {
         self.timeouts.election_ticks
     }
@@ -249,7 +252,7 @@ impl Peers {
         &self.clock
     }
 
-    /// Something came from a member.
+    /// Updates a peer's liveness and metrics for a message received from it.
     pub(in crate::node) fn heard(&mut self, message: &Message) {
         let Some(link) = self.links.get_mut(&message.from) else {
             return;
@@ -268,7 +271,7 @@ impl Peers {
         }
     }
 
-    /// There is no connection to a member: it is away until it is heard again.
+    /// Marks a disconnected peer as silent until its next message arrives.
     pub(in crate::node) fn lost(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
@@ -277,7 +280,7 @@ impl Peers {
         }
     }
 
-    /// A tick.
+    /// Advances each peer's silence counter and resets its per-tick byte count.
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
@@ -285,13 +288,13 @@ impl Peers {
         }
     }
 
-    /// Whether a member seems to be away.
+    /// Whether peer `id` is disconnected or has sent nothing for an election timeout.
     pub(in crate::node) fn is_silent(&self, id: u64) -> bool {
         let link = self.links.get(&id);
         link.is_none_or(|link| link.silent_ticks >= self.timeouts.election_ticks)
     }
 
-    /// Sends what can be sent; the members whose messages were lost come back.
+    /// Queues `messages` for sending. Returns the peers for which messages were dropped because their mailbox was full.
     pub(in crate::node) fn send(&mut self, messages: Vec<Message>) -> BTreeSet<u64> {
         let mut unreachable = BTreeSet::new();
         for mut message in messages {
@@ -328,8 +331,8 @@ impl Peers {
         unreachable
     }
 
-    /// Hands a snapshot to the member that `message` is for, in place of any that is on its way there. One
-    /// [`Event::SnapshotSent`] follows; false if there is no such member.
+    /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. One
+    /// [`Event::SnapshotSent`] follows. Returns false if the peer is unknown.
     pub(in crate::node) fn send_snapshot(&mut self, message: &Message, offer: Arc<Offer>) -> bool {
         let to = message.to;
         self.count_bulk(to, BULK_BYTES_PER_TICK);
@@ -361,13 +364,14 @@ impl Peers {
         true
     }
 
-    /// Ends every transfer of a snapshot; no event follows.
+    /// Aborts all snapshot transfers without sending events for them.
     pub(in crate::node) fn end_transfers(&mut self) {
         self.links.values_mut().for_each(Link::end_transfer);
     }
 
-    /// Hands proposals to `leader`, to be accepted in `term` only. An [`Event::Refused`] follows for each that certainly
-    /// was not; anything else, a lost answer included, shows in the log.
+    /// Forwards proposals to `leader`, which may append them in `term` only. An [`Event::Refused`] follows for each
+    /// proposal that was definitely not appended. Every other outcome, including that of a lost response, is learned
+    /// from the log.
     pub(in crate::node) fn forward(&mut self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -385,7 +389,7 @@ impl Peers {
         }
     }
 
-    /// One call for all of `proposals`: one each would take longer than what they ask for.
+    /// Forwards `proposals` in one RPC, because one RPC each would cost more than the writes themselves.
     fn forward_together(&self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
         let Some(link) = self.links.get(&leader) else {
             return;
@@ -408,7 +412,7 @@ impl Peers {
         }
         tokio::spawn(async move {
             match fate {
-                // A call is made once: it cannot be doubled.
+                // An RPC is sent once and cannot be duplicated.
                 Fate::Sent | Fate::Twice(_) => {}
                 Fate::Lost => return,
                 Fate::Late(pause) => tokio::time::sleep(pause).await,
@@ -419,7 +423,7 @@ impl Peers {
                 term,
                 entries,
             });
-            // Whoever gives up earlier does so without the leader's word.
+            // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
             if let Some(last) = proposals.iter().map(|it| it.deadline).max() {
                 request.set_timeout(last.saturating_duration_since(Instant::now()));
             }
@@ -450,7 +454,7 @@ impl Peers {
 }
 
 impl Link {
-    /// The mailbox for `message`. The main one takes everything while there is no other connection.
+    /// Returns the mailbox for `message`. All messages use the main mailbox while the heartbeat connection is not up.
     fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, Mark)> {
         let is_usable = |outbox: &&Outbox| {
             Lane::of_message(message) == Lane::Heartbeat
@@ -460,12 +464,12 @@ impl Link {
         &heartbeats.unwrap_or(&self.main).mailbox
     }
 
-    /// Sends a message after others that come meanwhile. Only simulations do that.
+    /// Sends `message` after a delay, so that later messages overtake it. Used only in simulations.
     fn send_later(&self, message: Message, mark: Mark, pause: Duration) {
         let mailbox = self.mailbox(&message).clone();
         tokio::spawn(async move {
             tokio::time::sleep(pause).await;
-            // What does not fit is lost, as always.
+            // As with any message, a full mailbox drops it.
             let _ = mailbox.try_send((message, mark));
         });
     }

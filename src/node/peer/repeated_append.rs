@@ -1,18 +1,20 @@
 //! Keeps a large append from being sent again while it is still in transit.
 //!
-//! Raft repeats its probe of a follower after every heartbeat response. Heartbeats overtake appends, so on a slow link the copies
-//! would pile up faster than they leave. A repetition goes without its entries instead. It follows the original on the same stream,
-//! so the response to it also reveals an original that was lost, and raft's next attempt is sent in full.
+//! Raft repeats its probe of a follower after every heartbeat response. Heartbeats overtake appends, so on a slow link
+//! the copies would pile up faster than they are sent. A repeated append is therefore sent without its entries. It
+//! follows the original on the same stream, so its response also reveals a lost original, and raft's next attempt is
+//! then sent in full.
 
 use raft::eraftpb::{Message, MessageType};
 
-/// Size of an append from which repetitions are emptied, bytes. Smaller ones cost less than the additional round trip.
+/// Minimum size of an append whose repetitions are sent without entries, in bytes. Resending a smaller one costs less
+/// than the extra round trip.
 const BYTES_MIN: usize = 512;
 
-/// The last large append to one follower, as long as it has no response.
+/// Tracks the last unanswered large append to one follower.
 #[derive(Debug, Default)]
 pub(super) struct RepeatedAppends {
-    /// Its term, and the index of the entry before its first.
+    /// Term of the unanswered append, and the index of the entry before its first.
     unanswered: Option<(u64, u64)>,
 }
 
@@ -28,7 +30,7 @@ impl RepeatedAppends {
         }
     }
 
-    /// Takes note of a message from the follower.
+    /// Clears the unanswered append if `message` from the follower is a response to it.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {
@@ -38,7 +40,7 @@ impl RepeatedAppends {
     }
 }
 
-/// Payload of the entries of `message`, bytes.
+/// Returns the payload size of the entries in `message`, in bytes.
 pub(super) fn entry_bytes(message: &Message) -> usize {
     message.entries.iter().map(|entry| entry.data.len()).sum()
 }

@@ -1,5 +1,5 @@
-//! What other members ask of this one. Members of a cluster trust each other, but not the bytes that come in: whatever
-//! cannot be decoded, or is not meant for this member, ends here.
+//! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
+//! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
 use super::lane::Lane;
 use super::timeouts::PeerTimeouts;
@@ -29,17 +29,18 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Largest frame, bytes: the largest entry that any member may have let in, and beside it other messages, other entries of the
-/// same message, and their heads. This member's own limit is one for its clients: what is in the log, all have to take.
+/// Maximum size of an incoming frame, in bytes: the largest entry that any member can accept, plus room for other
+/// entries, messages and headers. This member's own request limit applies only to its clients, because every member
+/// must accept every log entry.
 const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 
-/// What a member hears that has been removed from the cluster.
+/// Error message returned to a member that has been removed from the cluster. The receiver matches on this text.
 pub(in crate::node) const REMOVED: &str = "the sender has been removed from the cluster";
 
-/// How a refusal begins for who takes itself for a member of another cluster.
+/// Prefix of the error message returned to a member of a different cluster.
 pub(in crate::node) const ANOTHER_CLUSTER: &str = "cluster ID mismatch";
 
-/// What a member is told that takes itself for one of cluster `got`, by one of `want`.
+/// Returns the error message that a member of cluster `want` sends to a member of cluster `got`.
 pub(in crate::node) fn another_cluster(got: u64, want: u64) -> String {
     format!(
         "{ANOTHER_CLUSTER}: got {got:x}, want {want:x}; who joins a running cluster starts with \
@@ -47,7 +48,7 @@ pub(in crate::node) fn another_cluster(got: u64, want: u64) -> String {
     )
 }
 
-/// The service's side of the `Peer` protocol; clones share the member.
+/// Server side of the `Peer` protocol. Clones serve the same member.
 #[derive(Clone)]
 pub struct PeerService {
     member: Arc<Member>,
@@ -85,7 +86,7 @@ impl PeerService {
         }
     }
 
-    /// The gRPC service, with the limit on a frame's size.
+    /// Returns the gRPC server for this service, with the frame size limit applied.
     pub fn into_server(self) -> PeerServer<PeerService> {
         PeerServer::new(self).max_decoding_message_size(FRAME_BYTES_MAX)
     }
@@ -103,7 +104,7 @@ impl Peer for PeerService {
         member.check_version(request.metadata())?;
         let lane = Lane::of_stream(request.metadata());
         let mut frames = request.into_inner();
-        // Dropping the sender ends the answer stream.
+        // Dropping the sender ends the response stream.
         let (answer, answers) = mpsc::channel(1);
         tokio::spawn(async move {
             let ended = tokio::select! {
@@ -143,7 +144,7 @@ impl Peer for PeerService {
         for outcome in accepted {
             let appended = if is_taken {
                 let stopping = |_| Status::unavailable("the member is stopping");
-                // A member that stops now may have appended it.
+                // Do not report a definite rejection: a stopping member may already have appended the entry.
                 outcome.await.map_err(stopping)?
             } else {
                 Appended::No
@@ -168,7 +169,7 @@ impl Peer for PeerService {
         let call = Call::Snapshot(part.snapshot_id);
         let (answer, progress) = oneshot::channel();
         let event = Event::SnapshotPart { part, answer };
-        // The sender comes again.
+        // If the queue is full, the sender retries.
         let sent = self.member.events.try_send(event);
         sent.map_err(|_| Status::unavailable("the member is busy or stopping"))?;
         let progress = progress
@@ -203,7 +204,7 @@ impl Peer for PeerService {
         let DigestRequest { cluster_id, index } = request.into_inner();
         self.member.check_cluster(cluster_id)?;
         let view = &self.member.view;
-        // Whoever asks does not wait for long, and takes the call back.
+        // This wait needs no timeout: the caller has a deadline and cancels the RPC.
         let reached = view.wait_for(|view| view.applied_index() >= index).await;
         reached.ok_or_else(|| Status::unavailable("the member is stopping"))?;
         let digest = self.member.digests.at(index);
@@ -215,7 +216,7 @@ impl Peer for PeerService {
 }
 
 impl Member {
-    /// A proposal of another member, if it is one that can be applied.
+    /// Validates a proposal that a peer has forwarded. Rejects an entry that this member cannot decode.
     fn proposal(
         &self,
         term: u64,
@@ -247,13 +248,14 @@ impl Member {
         Err(Status::failed_precondition(refusal))
     }
 
-    /// Refuses whoever would not understand what the log may hold by now.
+    /// Rejects a peer whose version is older than the cluster version.
     fn check_version(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let cluster = self.view.get().state.version();
         handshake::admit(handshake::version_of(metadata), cluster)
     }
 
-    /// A sender may belong to the cluster before this member knows; one that has been removed never does again.
+    /// Rejects this member's own id and removed members. An unknown sender is allowed, because its addition may not
+    /// have been applied here yet.
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
             return Err(Status::failed_precondition("the sender is no other member"));
@@ -264,35 +266,35 @@ impl Member {
         Ok(())
     }
 
-    /// Lets the event loop know where a sender is reached that is not known here.
+    /// Passes the URL of a sender that is not in the local membership to the event loop.
     fn meet(&self, id: u64, url: &str) {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
-            // It comes again with the next frame.
+            // If the queue is full, the next frame repeats the URL.
             let _ = self.events.try_send(Event::Met { id, url });
         }
     }
 
-    /// Sends empty frames until the sender of a stream has gone. Its pings wait behind its own data, so during a long transfer it
-    /// would receive nothing else.
+    /// Sends empty frames as keepalives until the stream's sender disconnects. The sender's pings queue behind its own
+    /// data, so during a long transfer it would otherwise receive nothing.
     async fn signal_progress(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
             Sleep::new(self.timeouts.progress_interval()).await;
-            // If the last frame is still queued, that one serves the purpose.
+            // If the previous frame is still queued, no new one is needed.
             let _ = answer.try_send(Ok(RaftFrame::default()));
         }
-        // Frames that have arrived may still be unread.
+        // Never return, because received frames may still be unread.
         std::future::pending().await
     }
 
-    /// Takes frames until the sender ends the stream.
+    /// Passes incoming frames to the event loop until the sender ends the stream.
     async fn receive(&self, frames: &mut Streaming<RaftFrame>, lane: Lane) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
             self.check_cluster(frame.cluster_id)?;
             self.check_sender(frame.sender)?;
             self.meet(frame.sender, &frame.sender_url);
-            // A stream is one member's.
+            // All frames of a stream come from the same member.
             sender = sender.or_else(|| self.metrics.peers.known(frame.sender));
             if let Some(sender) = &sender {
                 let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
@@ -311,12 +313,12 @@ impl Member {
             if let Err(mpsc::error::TrySendError::Closed(_)) = taken {
                 return Err(Status::unavailable("the member is stopping"));
             }
-            // A full queue loses the frame, as a network might: raft sends again.
+            // A full queue drops the frame, as a network might. Raft retransmits.
         }
         Ok(())
     }
 
-    /// The message, unless it is not for this member.
+    /// Decodes a raft message. Returns `None` if it is not from `sender` or not addressed to this member.
     fn accept(&self, bytes: &Bytes, sender: u64) -> Result<Option<Message>, Status> {
         let message = Message::parse_from_carllerche_bytes(bytes)
             .map_err(|_| Status::invalid_argument("a raft message cannot be decoded"))?;

@@ -1,4 +1,4 @@
-//! The task that sends raft messages to one member over one stream, and opens the stream again when it breaks.
+//! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
 use super::lane::Lane;
 use super::service::REMOVED;
@@ -23,22 +23,23 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-/// Messages put into one frame while their bytes stay below [`FRAME_BYTES_SOFT_MAX`].
+/// Maximum number of messages in one frame. A frame also ends at [`FRAME_BYTES_SOFT_MAX`].
 const FRAME_MESSAGES_MAX: usize = 256;
 
-/// A frame that has reached this size, bytes, takes no more messages. A single message may be larger.
+/// Size at which a frame takes no more messages, in bytes. A single message may be larger.
 pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// Frames that wait for the connection. Few, so that a slow connection fills the mailbox, which notices.
+/// Maximum number of frames queued for the connection. It is small so that a slow connection fills the mailbox, where
+/// the overflow is detected.
 const FRAMES_WAITING_MAX: usize = 4;
 
-/// Shortest pause before a broken stream is opened again, and the most that chance adds to it.
+/// Minimum delay before a broken stream is reopened. Random jitter adds up to the same amount.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Placeholder version of a member that is not connected.
 pub(super) const NO_VERSION: u32 = u32::MAX;
 
-/// The task of one connection.
+/// State of the task that sends on one peer connection.
 pub(super) struct PeerStream {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
@@ -61,7 +62,8 @@ pub(super) struct PeerStream {
 impl PeerStream {
     pub(super) async fn run(mut self) {
         let mut trouble = Trouble::default();
-        // Heartbeats fall back to the main connection, so only that one decides whether the member is reachable.
+        // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
+        // reachable.
         let is_main = self.lane == Lane::Main;
         loop {
             match self.open().await {
@@ -97,7 +99,7 @@ impl PeerStream {
             }
             let jitter = random_u64() % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
             tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
-            // What waited is stale by now: raft sends again what still matters.
+            // The queued messages are stale by now. Raft resends those that still matter.
             loop {
                 match self.letters.try_recv() {
                     Ok(_) => self.metrics.lost.add(1),
@@ -108,7 +110,7 @@ impl PeerStream {
         }
     }
 
-    /// A stream to the peer, or why there is none.
+    /// Opens a stream to the peer. On failure, returns a description of the cause.
     async fn open(&self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         let mut client = PeerClient::new(self.channel.clone());
@@ -137,7 +139,8 @@ impl PeerStream {
         }
     }
 
-    /// Sends until the stream ends, and gives the reason if there is one; `None` if nobody sends any more.
+    /// Sends queued messages until the stream ends, and returns `Some` with the stream's error, if any. Returns `None`
+    /// if the mailbox is closed.
     async fn pump(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
@@ -165,7 +168,7 @@ impl PeerStream {
         }
     }
 
-    /// One frame of all that waits, within the limits.
+    /// Builds one frame from `first` and as many queued messages as the limits allow.
     fn frame(&mut self, (first, mark): (Message, Mark)) -> RaftFrame {
         self.stream.put(mark);
         let mut messages = vec![encode(&first)];

@@ -1,13 +1,15 @@
-//! Timeouts and flow control of connections between members. The election timeout is the operator's statement of how slow the
-//! network is, so every timeout grows with it. Transfers have no time limit: they go on for as long as bytes arrive.
+//! Timeouts and flow control of peer connections. The election timeout expresses how slow the operator expects the
+//! network to be, so every timeout scales with it. Transfers have no time limit and continue for as long as bytes
+//! arrive.
 
 use crate::config::Config;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
-/// Pings on connections between members, from both ends, for election timeouts of up to a second; longer ones stretch both times.
-/// A partition is silent, and without pings a connection needs seven seconds to recover from it.
+/// Keepalive settings for both ends of a peer connection, for election timeouts of up to one second. Longer election
+/// timeouts scale both values up. A partition is silent, and without pings a connection needs seven seconds to recover
+/// from it.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
@@ -16,20 +18,20 @@ pub const PEER_KEEPALIVE: Keepalive = Keepalive {
 /// Lower limit of the timeouts for connecting and for a first response.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// HTTP/2 window of one call, bytes: enough for 160 MB/s at a round trip of 100 ms.
+/// HTTP/2 flow-control window of one call, in bytes: enough for 160 MB/s at a round trip of 100 ms.
 const WINDOW_BYTES: u32 = 16 << 20;
 
 /// Lower limit of [`PeerTimeouts::election_ticks`].
 const ELECTION_TICKS_MIN: u32 = 10;
 
-/// Timeouts between members.
+/// Timeouts of peer connections, derived from the election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerTimeouts {
     /// Time limit for the TCP and TLS handshakes together.
     connect: Duration,
     /// Time limit for connecting and the first response on the new connection.
     pub(in crate::node) first_response: Duration,
-    /// The election timeout in ticks, and at least ten.
+    /// The election timeout in ticks, but at least ten.
     pub(in crate::node) election_ticks: u32,
     /// Whether a connection lives for as long as bytes arrive. Only a planted bug switches it off.
     pub(in crate::node) counts_progress: bool,
@@ -57,12 +59,13 @@ impl PeerTimeouts {
         }
     }
 
-    /// Interval at which the receiver of a stream signals that it is alive. It is shorter than that of pings, which it replaces.
+    /// Returns the interval at which the receiver of a stream sends keepalive frames. The frames replace pings, so the
+    /// interval is shorter than the ping interval.
     pub(in crate::node) fn progress_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }
 
-    /// A channel to the member at `addresses`, of which there is at least one.
+    /// Returns a channel to the member at `addresses`, which must not be empty.
     pub(in crate::node) fn channel(
         self,
         addresses: Vec<String>,
@@ -75,7 +78,7 @@ impl PeerTimeouts {
         Channel::with_progress(addresses, options, self.counts_progress, tls)
     }
 
-    /// Options of a peer listener, without TLS.
+    /// Returns the options of a peer listener, without TLS.
     pub(crate) fn serve_options(self) -> ServeOptions {
         let default = ServeOptions::default();
         ServeOptions {

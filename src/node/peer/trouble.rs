@@ -1,19 +1,19 @@
-//! What a member's log says of its way to another one: each trouble once, not once a try. One that is away for a night must
-//! not fill the log.
+//! Logs the state of the connection to one peer. Each failure reason is logged once instead of on every attempt, so
+//! that a peer that is down for hours does not flood the log.
 
 use crate::node::peer::service::ANOTHER_CLUSTER;
 use std::collections::BTreeSet;
 use std::error::Error as _;
 use tonic::Status;
 
-/// Most reasons said until the two are connected again.
+/// Maximum number of distinct failure reasons logged until the peer is connected again.
 const REASONS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Trouble {
-    /// Reasons said since the two were last connected.
+    /// Failure reasons logged since the peer was last connected.
     said: BTreeSet<String>,
-    /// The other one refuses what this one sends. That it takes connections is no news then.
+    /// Whether the peer rejects this member's messages. While it does, successful connections are not logged.
     is_refused: bool,
 }
 
@@ -25,7 +25,7 @@ impl Trouble {
         }
     }
 
-    /// A stream has ended, with the other one's reason if it gave one.
+    /// Logs the end of a stream, with the peer's error status if it sent one.
     pub(super) fn ended(&mut self, peer: &str, end: Option<&Status>) {
         match end {
             Some(end) if end.message().starts_with(ANOTHER_CLUSTER) => {
@@ -43,7 +43,7 @@ impl Trouble {
         }
     }
 
-    /// There is no connection.
+    /// Logs that the peer cannot be reached.
     pub(super) fn away(&mut self, peer: &str, reason: String) {
         self.is_refused = false;
         self.say(peer, reason, "cannot be reached, trying again");
@@ -57,7 +57,7 @@ impl Trouble {
     }
 }
 
-/// What failed, with all that lies behind it.
+/// Formats `status` with its chain of source errors.
 pub(super) fn cause(status: &Status) -> String {
     let mut text = status.message().to_owned();
     let mut behind = status.source();

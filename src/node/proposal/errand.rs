@@ -1,4 +1,4 @@
-//! Proposals of the cluster's own: no client asked for them, and whoever sent them looks now and then what became of them.
+//! Internal proposals, which a member makes without a client request. The owner polls for their outcome.
 
 use super::stage::Stage;
 use super::{Answer, Proposal, RequestIds};
@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::Instant;
 
-/// Makes errands of one member.
+/// Creates the internal proposals of one member.
 pub(in crate::node) struct Errands {
     request_ids: Arc<RequestIds>,
-    /// How long the leader may take to answer a forwarded errand.
+    /// Timeout for the leader's response to a forwarded proposal.
     patience: Duration,
 }
 
@@ -26,7 +26,8 @@ impl Errands {
         }
     }
 
-    /// An errand, and the proposal that the event loop must be given for it.
+    /// Creates an internal proposal for `op`. Returns a handle for polling its status, and the proposal to submit to
+    /// the event loop.
     pub(in crate::node) fn begin(&self, op: Op) -> (Errand, Proposal) {
         let request_id = self.request_ids.next();
         let entry = entry::encode(&Command {
@@ -44,7 +45,7 @@ impl Errands {
             request_id,
             entry,
             is_conf_change: false,
-            // Whoever sends it looks.
+            // The caller sets the required version if the entry needs a newer one.
             needs: Version::OLDEST,
             deadline: Instant::now() + self.patience,
             stage,
@@ -54,18 +55,19 @@ impl Errands {
     }
 }
 
-/// A proposal of the cluster's own that has been handed to the event loop. Dropped, it is not sent any more.
+/// Handle to an internal proposal that has been submitted to the event loop. Once the handle is dropped, the proposal
+/// is not sent or resent.
 pub(in crate::node) struct Errand {
     stage: Arc<Stage>,
     outcome: oneshot::Receiver<Answer>,
 }
 
-/// What is known of an errand.
+/// Status of an internal proposal.
 pub(in crate::node) enum Fate {
     Applied,
-    /// It may be applied yet.
+    /// The proposal may still be applied.
     Unknown,
-    /// Nobody will say.
+    /// The event loop dropped the proposal, and its outcome will never be reported.
     Lost,
 }
 

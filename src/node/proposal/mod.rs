@@ -1,8 +1,9 @@
-//! Proposals that wait to be applied here.
+//! Tracks this member's proposals until they are applied here.
 //!
-//! The answer to a proposal is always this member's own apply of its request id. What was sent in term T is appended in
-//! term T or never, so what has not been applied when the first entry of a later term is applied never will be: then, and
-//! after a definite refusal, it is safe to send it again. A sent proposal whose fate is unknown is left alone.
+//! A proposal is answered when this member applies the entry with its request id. A proposal sent in term T is appended
+//! in term T or never. If it has not been applied by the time the first entry of a later term is applied, it never will
+//! be. Resending is safe only then, or after a definite rejection. A sent proposal whose outcome is unknown is not
+//! resent.
 
 pub(in crate::node) mod errand;
 pub(in crate::node) mod stage;
@@ -17,8 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Request ids that no member and no restart repeats: each member counts from a random number of 64 bits, drawn at its
-/// start.
+/// Generates request ids that are unique across members and restarts. Each member counts up from a random 64-bit number
+/// chosen at startup.
 #[derive(Debug)]
 pub(in crate::node) struct RequestIds(AtomicU64);
 
@@ -32,37 +33,37 @@ impl RequestIds {
     }
 }
 
-/// What became of a proposal.
+/// Log position and result of an applied proposal.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
-    /// Where it stands in the log.
+    /// Log index of the entry.
     pub index: u64,
     /// The entry's term.
     pub term: u64,
-    /// Key-value revision after it.
+    /// Key-value revision after the entry.
     pub revision: i64,
-    /// The answer.
+    /// Response of the state machine, or the error with which apply rejected the entry.
     pub result: Result<Response, ApplyError>,
 }
 
-/// What whoever proposed is told.
+/// Reply to a proposer: the outcome of the applied entry, or the reason why it was not appended.
 pub(in crate::node) type Answer = Result<Outcome, Hindrance>;
 
-/// A proposal of a call, or of the member itself, as it arrives at the event loop.
+/// A proposal from a client call or from the member itself, as submitted to the event loop.
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    /// Whether raft must know what it asks for.
+    /// Whether the entry is a raft configuration change.
     pub(in crate::node) is_conf_change: bool,
-    /// The version that the cluster must have for it.
+    /// Minimum cluster version that the entry requires.
     pub(in crate::node) needs: Version,
-    /// When the caller gives up.
+    /// Time at which the caller stops waiting.
     pub(in crate::node) deadline: Instant,
     pub(in crate::node) stage: Arc<Stage>,
     pub(in crate::node) answer: oneshot::Sender<Answer>,
 }
 
-/// A proposal on its way to the leader.
+/// A proposal that is ready to be appended or forwarded to the leader.
 pub(in crate::node) struct Outgoing {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
@@ -73,17 +74,17 @@ pub(in crate::node) struct Outgoing {
 
 struct Waiting {
     proposal: Proposal,
-    /// The term in which it was sent, while it may still be applied.
+    /// Term in which the proposal was sent; `None` if no sent copy can still be applied.
     sent_in: Option<u64>,
 }
 
-/// Every proposal of this member that has not been answered.
+/// All unanswered proposals of this member.
 #[derive(Default)]
 pub(in crate::node) struct Proposals {
     waiting: BTreeMap<u64, Waiting>,
-    /// To be sent as soon as there is a leader.
+    /// Request ids to send as soon as there is a leader.
     unsent: VecDeque<u64>,
-    /// To be sent again, but not at once: whoever refused would refuse again.
+    /// Request ids that the leader dropped. They are resent later, because an immediate retry would be dropped too.
     refused: Vec<u64>,
 }
 
@@ -99,7 +100,7 @@ impl Proposals {
         );
     }
 
-    /// Everything that is to be sent, which now counts as sent in `term`.
+    /// Returns all unsent proposals and marks them as sent in `term`.
     pub(in crate::node) fn send(&mut self, term: u64) -> Vec<Outgoing> {
         let mut outgoing = Vec::with_capacity(self.unsent.len());
         for request_id in self.unsent.drain(..) {
@@ -123,9 +124,9 @@ impl Proposals {
         outgoing
     }
 
-    /// Takes note that what was sent in `term` was certainly not appended.
+    /// Records that a proposal sent in `term` was definitely not appended, so that it can be retried.
     pub(in crate::node) fn refused(&mut self, request_id: u64, term: u64) {
-        // A refusal of an earlier term says nothing about what has been sent since.
+        // A rejection from an earlier term does not apply to a copy that was sent later.
         if let Some(waiting) = self.waiting.get_mut(&request_id)
             && waiting.sent_in == Some(term)
         {
@@ -135,20 +136,21 @@ impl Proposals {
         }
     }
 
-    /// Takes note that something speaks against what was sent, which was not appended: its caller decides what to do.
+    /// Fails a proposal that was not appended and reports the reason to its caller, without a retry.
     pub(in crate::node) fn hindered(&mut self, request_id: u64, hindrance: Hindrance) {
         if let Some(waiting) = self.waiting.remove(&request_id) {
-            // A caller whose time is over has gone.
+            // The caller may have timed out.
             let _ = waiting.proposal.answer.send(Err(hindrance));
         }
     }
 
-    /// The reason for the refusals may be gone: a new leader, or some time.
+    /// Queues the dropped proposals for another attempt, after a leader change or some delay.
     pub(in crate::node) fn try_refused_again(&mut self) {
         self.unsent.extend(self.refused.drain(..));
     }
 
-    /// The first entry of `term` is being applied: what was sent in an earlier term and has not been applied never will be.
+    /// Queues the proposals sent before `term` for resending. Called when the first entry of `term` is applied, after
+    /// which they can no longer be applied.
     pub(in crate::node) fn term_began(&mut self, term: u64) {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {
@@ -159,8 +161,8 @@ impl Proposals {
         }
     }
 
-    /// The state has jumped over entries that nobody looked at: what was sent by then may stand among them, or after them,
-    /// or nowhere. Whoever waits for it is told that nobody knows.
+    /// Fails all sent proposals with an unknown outcome after a snapshot install. Their entries may be covered by the
+    /// snapshot, follow it, or be lost.
     pub(in crate::node) fn overtaken(&mut self) {
         self.waiting.retain(|_, waiting| {
             if waiting.sent_in.is_some() {
@@ -170,17 +172,17 @@ impl Proposals {
         });
     }
 
-    /// Whether this member proposed the entry of this request id, and has not seen it applied.
+    /// Whether this member proposed `request_id` and has not applied it yet.
     pub(in crate::node) fn is_waiting(&self, request_id: u64) -> bool {
         self.waiting.contains_key(&request_id)
     }
 
-    /// Who waits for the entry of this request id, which has been applied.
+    /// Removes the applied proposal `request_id` and returns its reply channel, if it was waiting here.
     pub(in crate::node) fn applied(&mut self, request_id: u64) -> Option<oneshot::Sender<Answer>> {
         Some(self.waiting.remove(&request_id)?.proposal.answer)
     }
 
-    /// Forgets callers that have given up.
+    /// Removes the proposals whose callers have stopped waiting.
     pub(in crate::node) fn prune(&mut self) {
         self.waiting
             .retain(|_, waiting| !waiting.proposal.answer.is_closed());

@@ -1,25 +1,25 @@
-//! How far a waiting proposal has come: what the caller may say when its time is over, and whether the event loop may
-//! still propose. Both sides decide on the same word, so that "definitely not proposed" is never said of a proposal that
-//! goes out a moment later.
+//! Send state of a pending proposal. It determines which error the caller reports on timeout, and whether the event
+//! loop may still send the proposal. Both sides update the same atomic value, so a proposal reported as "definitely not
+//! proposed" is never sent afterwards.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// Never left this member.
+/// The proposal has never left this member.
 const WAITING: u8 = 0;
-/// Handed to a leader; may be applied.
+/// The proposal was sent to a leader and may be applied.
 const SENT: u8 = 1;
-/// Was handed to a leader and certainly will not be applied; may be sent again.
+/// The proposal was sent but will definitely not be applied, so it may be sent again.
 const RETURNED: u8 = 2;
-/// The caller is gone; must not be sent any more.
+/// The caller has stopped waiting, so the proposal must not be sent.
 const ABANDONED: u8 = 3;
-/// May have been applied, but this member got a snapshot in place of the entries among which it would stand.
+/// The outcome is unknown, because this member installed a snapshot that may cover the entry.
 const OVERTAKEN: u8 = 4;
 
 #[derive(Debug, Default)]
 pub(in crate::node) struct Stage(AtomicU8);
 
 impl Stage {
-    /// Whether the proposal may be sent now; it then counts as sent.
+    /// Marks the proposal as sent and returns true, or returns false if it must not be sent now.
     pub(in crate::node) fn send(&self) -> bool {
         let send = |stage| matches!(stage, WAITING | RETURNED).then_some(SENT);
         self.0
@@ -27,16 +27,16 @@ impl Stage {
             .is_ok()
     }
 
-    /// Takes note that what was sent will certainly not be applied.
+    /// Records that the sent proposal will definitely not be applied, so it may be sent again.
     pub(in crate::node) fn give_back(&self) {
         let give_back = |stage| (stage == SENT).then_some(RETURNED);
-        // Nothing to do for a caller that is gone.
+        // An abandoned proposal stays abandoned.
         let _ = self
             .0
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, give_back);
     }
 
-    /// Nobody will ever say here whether it was applied. It is not sent any more.
+    /// Records that this member will never learn whether the proposal was applied. The proposal is not sent again.
     pub(in crate::node) fn overtake(&self) {
         let overtake = |stage| (stage != ABANDONED).then_some(OVERTAKEN);
         let _ = self
@@ -44,12 +44,13 @@ impl Stage {
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, overtake);
     }
 
-    /// Whether a snapshot came instead of an answer.
+    /// Whether a snapshot install has made the outcome unknown.
     pub(in crate::node) fn is_overtaken(&self) -> bool {
         self.0.load(Ordering::SeqCst) == OVERTAKEN
     }
 
-    /// The caller goes. True if the proposal never left this member, and now never will.
+    /// Records that the caller has stopped waiting. Returns true if the proposal never left this member, in which case
+    /// it never will.
     pub(in crate::node) fn abandon(&self) -> bool {
         self.0.swap(ABANDONED, Ordering::SeqCst) == WAITING
     }

@@ -1,5 +1,5 @@
-//! A snapshot on its way in. Its parts are staged in the store as they come, each once, in order and checked; raft hears
-//! of it only when all of it is there, so that from raft's word to the install nothing is missing any more.
+//! Receives a snapshot. Each part is verified and staged in the store exactly once and in order. Raft gets the snapshot
+//! message only after the last part, so the data is complete when raft requests the install.
 
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
@@ -9,28 +9,28 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Ticks after which what has been staged is given up, if no part has come meanwhile and its sender does not lead.
+/// Number of ticks without a new part after which a staged snapshot is discarded, unless its sender is the leader.
 const IDLE_TICKS_MAX: u32 = 100;
 
-/// What this member is when a part comes.
+/// State of the receiving member at the time a snapshot part arrives.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::node) struct Standing {
-    /// Raft's term.
+    /// Current raft term.
     pub(in crate::node) term: u64,
     /// Last applied index.
     pub(in crate::node) applied: u64,
-    /// Whether raft waits for the install of an earlier one.
+    /// Whether raft is waiting for an earlier snapshot to be installed.
     pub(in crate::node) installing: bool,
-    /// The member's clock.
+    /// Current time on the member's monotonic clock.
     pub(in crate::node) now: Duration,
 }
 
-/// What comes of a part.
+/// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
 pub(in crate::node) struct Taken {
-    /// For the sender.
+    /// Response to the sender.
     pub(in crate::node) progress: pb::SnapshotProgress,
-    /// For raft: all is there.
+    /// The snapshot message to pass to raft, set once all parts are staged.
     pub(in crate::node) complete: Option<Message>,
 }
 
@@ -72,25 +72,25 @@ impl Taken {
 struct Staged {
     sender: u64,
     id: u64,
-    /// What raft is to hear.
+    /// The snapshot message to pass to raft once all parts are staged.
     message: Message,
-    /// Number of the part that is wanted.
+    /// Number of the next expected part.
     next: u64,
     /// Checksum of the parts so far.
     checksum: u64,
     idle_ticks: u32,
-    /// When it was announced.
+    /// Time at which the snapshot was announced.
     began: Duration,
 }
 
-/// The snapshot that is being staged, one at most.
+/// Receives and stages snapshots, at most one at a time.
 pub(in crate::node) struct Inbox {
     member_id: u64,
     staged: Option<Staged>,
 }
 
 impl Inbox {
-    /// Nothing is staged.
+    /// Creates an empty inbox.
     pub(in crate::node) fn new(member_id: u64) -> Inbox {
         Inbox {
             member_id,
@@ -98,10 +98,10 @@ impl Inbox {
         }
     }
 
-    /// Takes a part.
+    /// Verifies and stages one snapshot part.
     ///
     /// # Errors
-    /// [`StorageError`] when this member's store fails; what is wrong with the part is part of the answer.
+    /// Returns a [`StorageError`] if this member's store fails. An invalid part is reported in the response instead.
     pub(in crate::node) fn take(
         &mut self,
         part: pb::SnapshotPart,
@@ -134,7 +134,7 @@ impl Inbox {
         }
         match change(storage, |tables| tables.stage(&rows)) {
             Ok(()) => {}
-            // The sender's fault, not that of this store.
+            // The sender sent an invalid row; this store is intact.
             Err(refused @ StorageError::NotARow) => {
                 tracing::warn!(reason = %refused, "a snapshot is refused");
                 self.discard(storage)?;
@@ -189,7 +189,7 @@ impl Inbox {
         Ok(Taken::next(1))
     }
 
-    /// Raft's message, if it makes sense.
+    /// Decodes and validates the raft message in a snapshot announcement.
     fn message(&self, part: &pb::SnapshotPart) -> Option<Message> {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
@@ -205,27 +205,27 @@ impl Inbox {
         is_sound.then_some(message)
     }
 
-    /// Whether what raft wants to be installed is what has been staged, all of it.
+    /// Whether the staged snapshot is the one that `snapshot` describes.
     pub(in crate::node) fn holds(&self, snapshot: &SnapshotMetadata) -> bool {
         self.staged
             .as_ref()
             .is_some_and(|staged| staged.message.get_snapshot().get_metadata() == snapshot)
     }
 
-    /// When what is being staged was announced.
+    /// Returns the time at which the staged snapshot was announced.
     pub(in crate::node) fn began(&self) -> Option<Duration> {
         self.staged.as_ref().map(|staged| staged.began)
     }
 
-    /// What was staged has been installed: the store holds nothing of it any more.
+    /// Clears the inbox when the staged snapshot is installed, which also empties the staging area.
     pub(in crate::node) fn installed(&mut self) {
         self.staged = None;
     }
 
-    /// Gives up what has been staged.
+    /// Discards the staged snapshot, if there is one.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn discard(&mut self, storage: &Storage) -> Result<(), StorageError> {
         match self.staged.take() {
             Some(_) => change(storage, |tables| tables.clear_staging()),
@@ -233,7 +233,8 @@ impl Inbox {
         }
     }
 
-    /// Keeps the snapshot from `leader`, however long its next part takes: a leader goes on until this member has caught up.
+    /// Resets the idle timer if the staged snapshot comes from `leader`. A leader keeps sending until this member has
+    /// caught up, however slow the transfer is.
     pub(in crate::node) fn keep_from(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged
@@ -244,10 +245,10 @@ impl Inbox {
         }
     }
 
-    /// A tick: gives up what nobody continues, or nobody needs.
+    /// Advances by one tick, and discards a staged snapshot that has been idle for too long or is no longer needed.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn tick(
         &mut self,
         standing: Standing,

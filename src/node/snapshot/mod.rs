@@ -1,5 +1,5 @@
-//! Snapshots between members: those that a leader offers and sends, and the one that a follower gets. And a store made from a
-//! backup, or a backup made from a store.
+//! Snapshot transfer between members, on the leader's and the follower's side. Also restores a store from a backup and
+//! creates a backup from a stopped member's store.
 
 pub(in crate::node) mod inbox;
 pub(in crate::node) mod offers;

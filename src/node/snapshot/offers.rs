@@ -1,6 +1,7 @@
-//! Snapshots that this member, as leader, offers to members which need what its log has lost. An offer is held for a
-//! while after a broken transfer, so that the next one goes on where that ended; and as long as it is held, the log keeps
-//! what comes after it, or its receiver would need another one at once.
+//! Snapshots that the leader offers to followers that need truncated entries.
+//!
+//! An offer is kept for a while after a failed transfer, so that the next transfer can resume. While an offer is kept,
+//! the log retains the entries after it; otherwise the receiver would immediately need another snapshot.
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_to_pb};
@@ -9,16 +10,17 @@ use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Election timeouts that an offer is held while nothing is sent of it. It pins whatever the store has replaced since.
+/// Number of election timeouts for which an idle offer is kept. An offer pins all data that the store has replaced
+/// since it was made.
 const IDLE_ELECTIONS_MAX: u32 = 10;
 
-/// One snapshot, and what is known of its parts.
+/// A snapshot offered to followers, with the boundaries of the parts read so far.
 pub(in crate::node) struct Offer {
-    /// No two offers of this member have the same, in whatever life.
+    /// Id of the offer, unique on this member across restarts.
     pub(in crate::node) id: u64,
     snapshot: Snapshot,
     part_bytes: usize,
-    /// Where each part begins that has been reached so far, with the checksum of what stands before it.
+    /// Start position of each part reached so far, with the checksum of all parts before it.
     parts: Mutex<Vec<(Place, u64)>>,
 }
 
@@ -32,18 +34,18 @@ impl Offer {
         }
     }
 
-    /// The state's applied index.
+    /// Returns the snapshot's applied index.
     pub(in crate::node) fn index(&self) -> u64 {
         self.snapshot.index
     }
 
-    /// Whether `member` belonged to the cluster: one that came later could not use it.
+    /// Whether `member` is in the snapshot's configuration. A member that was added later cannot use the snapshot.
     fn knows(&self, member: u64) -> bool {
         let members = &self.snapshot.conf_state;
         members.voters.contains(&member) || members.learners.contains(&member)
     }
 
-    /// What raft knows of it.
+    /// Returns the snapshot as raft sees it: its metadata, with the offer's id in place of the data.
     fn announcement(&self) -> eraftpb::Snapshot {
         let mut announcement = eraftpb::Snapshot::default();
         let metadata = announcement.mut_metadata();
@@ -54,10 +56,11 @@ impl Offer {
         announcement
     }
 
-    /// Part `number`, from 1, without what says whose it is. `None` for one that no receiver can want yet.
+    /// Reads part `number`, counted from 1, leaving the sender and cluster id unset. Returns `None` if the previous
+    /// part has not been read yet or was the last.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the store cannot be read.
     pub(in crate::node) fn part(
         &self,
         number: u64,
@@ -90,7 +93,7 @@ impl Offer {
     }
 
     fn parts(&self) -> std::sync::MutexGuard<'_, Vec<(Place, u64)>> {
-        // Every change is one push.
+        // Poisoning is ignored: every update is a single push.
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -102,7 +105,7 @@ struct Held {
     idle_ticks: u32,
 }
 
-/// The offers that are held, by receiver. Two receivers may share one.
+/// The leader's current snapshot offers, by receiver. Several receivers may share one offer.
 pub(in crate::node) struct Offers {
     next_id: u64,
     part_bytes: usize,
@@ -110,7 +113,7 @@ pub(in crate::node) struct Offers {
 }
 
 impl Offers {
-    /// None so far. `boot_nonce` is a random number, drawn at each start.
+    /// Creates an empty set of offers. `boot_nonce` is a random number that differs for each start.
     pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> Offers {
         Offers {
             next_id: boot_nonce,
@@ -119,10 +122,11 @@ impl Offers {
         }
     }
 
-    /// What raft tells `to` of the snapshot that it gets: one that is held already, if the log goes on behind it.
+    /// Returns the raft snapshot to announce to member `to`. Reuses an existing offer if the log still has all entries
+    /// after it.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if a new snapshot cannot be taken.
     pub(in crate::node) fn announce(
         &mut self,
         to: u64,
@@ -149,14 +153,15 @@ impl Offers {
         Ok(announcement)
     }
 
-    /// The offer that has been announced to `to`, which is sent from now on.
+    /// Returns the offer announced to member `to` and marks it as being sent.
     pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<Offer>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
         Some(Arc::clone(&held.offer))
     }
 
-    /// A transfer of snapshot `id` to `to` has ended. Gives the index of the snapshot if the receiver has all of it now.
+    /// Records the end of the transfer of snapshot `id` to member `to`. Returns the snapshot's index if the transfer is
+    /// complete.
     pub(in crate::node) fn ended(&mut self, to: u64, id: u64, complete: bool) -> Option<u64> {
         let held = self.held.get_mut(&to).filter(|held| held.offer.id == id)?;
         held.sending = false;
@@ -168,12 +173,12 @@ impl Offers {
         Some(index)
     }
 
-    /// The lowest index behind which the log must stay whole.
+    /// Returns the lowest index of any offer. The log must keep all entries after it.
     pub(in crate::node) fn lowest_index(&self) -> Option<u64> {
         self.held.values().map(|held| held.offer.index()).min()
     }
 
-    /// A tick: lets go of what nobody has come back for.
+    /// Advances by one tick, and drops offers that have been idle for too long.
     pub(in crate::node) fn tick(&mut self, election_ticks: u32) {
         self.held.retain(|_, held| {
             held.idle_ticks += 1;
@@ -184,7 +189,7 @@ impl Offers {
         });
     }
 
-    /// This member leads no more.
+    /// Drops all offers after this member has lost leadership.
     pub(in crate::node) fn withdraw(&mut self) {
         self.held.clear();
     }

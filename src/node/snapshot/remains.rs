@@ -1,4 +1,4 @@
-//! A backup made from the store of a member that does not run: all that there may be left of a cluster.
+//! Creates a backup from the store of a stopped member, for disaster recovery.
 
 use crate::node::conf_change::command_in;
 use crate::node::failure::MemberError;
@@ -7,16 +7,18 @@ use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
 use crate::storage::{Backup, Durability, Loaded, Storage};
 
-/// Bytes of entries that are read at a time.
+/// Maximum size of the entries read in one batch, in bytes.
 const ENTRIES_BYTES: u64 = 16 << 20;
 
-/// A backup of everything that the member had been told, from a copy of its disk, which no member may start with afterwards: the
-/// end of the log counts as committed. Of what clients were told, this member may know no more than the entry.
+/// Creates a backup from a copy of a stopped member's disk.
+///
+/// The whole log is applied as if it were committed, because this member may hold an acknowledged write without knowing
+/// that it was committed. No member may be started from `copy` afterwards.
 ///
 /// # Errors
-/// Those of a start with this disk.
+/// Returns the errors that starting a member on this disk would return.
 pub async fn back_up(copy: &Disk) -> Result<Backup, MemberError> {
-    // Only the store knows whose it is.
+    // The ids are unknown here and are read from the store.
     let (storage, loaded, _) = open_as((0, 0), (&[], Version::OLDEST), false, copy).await?;
     blocking(|| {
         apply_all(&storage, loaded)?;

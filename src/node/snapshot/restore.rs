@@ -1,4 +1,4 @@
-//! A new member's store, made from a backup. Every member of the new cluster is made from the same one.
+//! Creates a new member's store from a backup. All members of the new cluster must be restored from the same backup.
 
 use crate::config::Member;
 use crate::node::failure::MemberError;
@@ -8,23 +8,23 @@ use crate::state::Version;
 use crate::storage::BackupFile;
 use std::io::{Read, Seek};
 
-/// The member that is made.
+/// Identity and initial cluster of a member that is restored from a backup.
 #[derive(Clone, Debug)]
 pub struct NewMember {
-    /// Id of its cluster.
+    /// Id of the new cluster.
     pub cluster_id: u64,
-    /// Its own.
+    /// Id of the restored member.
     pub member_id: u64,
-    /// All members that the cluster begins with.
+    /// All initial members of the new cluster.
     pub members: Vec<Member>,
-    /// Whether they speak TLS with each other.
+    /// Whether peer connections use TLS.
     pub secured: bool,
 }
 
-/// Puts `backup` on a blank `disk`. If it fails, nobody may start with the disk.
+/// Restores `backup` onto an empty `disk`. After a failure, no member may be started from that disk.
 ///
 /// # Errors
-/// [`MemberError::Restore`] names what is wrong with the backup; others are the disk's.
+/// Returns [`MemberError::Restore`] if the backup is invalid. Other errors come from the disk.
 pub async fn restore(
     new: &NewMember,
     disk: &Disk,

@@ -1,5 +1,6 @@
-//! Hands a snapshot to one member, part by part, in a task of its own, so that the event loop goes on meanwhile. The
-//! receiver says with every answer what it wants next. Whatever goes wrong ends the transfer; raft asks for another.
+//! Sends a snapshot to one member, part by part, in a separate task so that the event loop is not blocked. Each
+//! response names the next part that the receiver wants. Any failure ends the transfer, and raft then requests a new
+//! one.
 
 use crate::metrics::PeerMetrics;
 use crate::node::snapshot::offers::Offer;
@@ -12,10 +13,10 @@ use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
 
-/// How often in a row a receiver may want something else than what comes after what it got.
+/// Maximum number of consecutive responses that request a part other than the next one.
 const REPEATS_MAX: u32 = 8;
 
-/// Why a transfer ended before its end.
+/// Failure of a snapshot transfer.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::node) enum TransferError {
     #[error("{}", .0.message())]
@@ -30,23 +31,24 @@ pub(in crate::node) enum TransferError {
     NoProgress,
 }
 
-/// One transfer.
+/// One transfer of a snapshot to a peer.
 pub(in crate::node) struct Transfer {
     pub(in crate::node) cluster_id: u64,
     pub(in crate::node) member_id: u64,
     pub(in crate::node) channel: Channel,
-    /// Raft's MsgSnapshot, encoded.
+    /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
     pub(in crate::node) offer: Arc<Offer>,
-    /// The receiver's.
+    /// Metrics of the receiving peer.
     pub(in crate::node) metrics: Arc<PeerMetrics>,
 }
 
 impl Transfer {
-    /// Hands everything over; the receiver then has all of it, or needs it no more.
+    /// Sends parts until the receiver has the whole snapshot or no longer needs it.
     ///
     /// # Errors
-    /// [`TransferError`].
+    /// Returns a [`TransferError`] if an RPC or a read fails, or if the receiver rejects the snapshot or makes no
+    /// progress.
     pub(in crate::node) async fn run(self) -> Result<(), TransferError> {
         let mut number = 0;
         let mut repeats = 0;
@@ -59,7 +61,7 @@ impl Transfer {
             if progress.refused {
                 return Err(TransferError::Refused);
             }
-            // After the announcement any part may be next; then each follows the one before.
+            // After the announcement the receiver may resume at any part. From then on the parts are sequential.
             let expected = number == 0 || progress.next == number + 1;
             repeats = if expected { 0 } else { repeats + 1 };
             if repeats > REPEATS_MAX {
@@ -90,7 +92,7 @@ impl Transfer {
 
     async fn call(&self, part: pb::SnapshotPart) -> Result<pb::SnapshotProgress, TransferError> {
         let bytes = part.encoded_len() as u64;
-        // A part has no deadline: the connection fails if nothing moves on it.
+        // A part has no deadline, because the connection itself fails if no data moves.
         let mut client = PeerClient::new(self.channel.clone());
         let progress = client.snapshot(part).await?.into_inner();
         self.metrics.sent.add(bytes);

@@ -1,4 +1,5 @@
-//! A simulated cluster, its faults, and a witness that compares what the members apply.
+//! Test harness: a simulated cluster with fault injection, and an observer that checks that all members apply the same
+//! entries.
 
 use crate::config::{Age, COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL};
 use crate::node::{Compaction, Member, MemberError, Node, NodeError, Outcome, View};
@@ -15,14 +16,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Few, so that members that were away for a moment get snapshots.
+/// Truncation threshold, low enough that a briefly absent member needs a snapshot.
 pub(super) const SNAPSHOT_COUNT: u64 = 40;
 pub(super) const ELECTION: Duration = Duration::from_secs(1);
 
-/// How long a healthy or healed cluster may take for anything.
+/// Maximum time that a healthy or healed cluster may take for any operation.
 pub(super) const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Runs `story` in a simulation whose network loses this share of all packets.
+/// Runs `story` in a simulation whose network drops the fraction `loss` of all packets.
 pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, story: F) -> T
 where
     T: Send + 'static,
@@ -35,7 +36,8 @@ where
     crate::platform::simulate(seed, config, None, story)
 }
 
-/// What all members have applied, compared as it happens.
+/// Observer shared by all members. It asserts that they reach the same state at each index and apply each request only
+/// once.
 #[derive(Default)]
 pub(super) struct Witness(Mutex<Seen>);
 
@@ -48,17 +50,17 @@ struct Seen {
 }
 
 impl Witness {
-    /// How many snapshots have been installed.
+    /// Returns the number of snapshots installed so far.
     pub(super) fn installed(&self) -> u64 {
         self.0.lock().unwrap().installed
     }
 
-    /// From now on members may differ: the story makes them.
+    /// Disables the digest assertion, for tests that corrupt a member on purpose.
     pub(super) fn let_members_differ(&self) {
         self.0.lock().unwrap().may_differ = true;
     }
 
-    /// At which index the entry of this request was applied.
+    /// Returns the log index at which the request was applied.
     pub(super) fn applied_at(&self, request_id: u64) -> Option<u64> {
         self.0.lock().unwrap().indexes.get(&request_id).copied()
     }
@@ -100,12 +102,12 @@ impl Observer for Witness {
     }
 }
 
-/// One life of a member, as far as the story can see it.
+/// Handles and exit error of a member's current run. Reset on every crash.
 #[derive(Default)]
 pub(super) struct Life {
     pub(super) node: Option<Node>,
     pub(super) compaction: Option<Compaction>,
-    /// Whether clients would be served.
+    /// Whether the member has passed its startup corruption check and would serve clients.
     pub(super) sound: Option<Watched<bool>>,
     pub(super) failure: Option<MemberError>,
 }
@@ -144,7 +146,7 @@ impl Cluster {
         Cluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
     }
 
-    /// Members whose tokens live for `token_ttl`, and which truncate their logs after `snapshot_count` entries.
+    /// Starts a cluster whose tokens live for `token_ttl` and whose logs are truncated after `snapshot_count` entries.
     pub(super) fn start_with(
         size: u64,
         seed: u64,
@@ -158,7 +160,7 @@ impl Cluster {
         })
     }
 
-    /// Members that run as `how` makes of how they run otherwise.
+    /// Starts a cluster, passing each member's default configuration through `how`.
     pub(super) fn start_as(size: u64, seed: u64, how: impl Fn(Config) -> Config) -> Cluster {
         let witness = Arc::new(Witness::default());
         let members = (1..=size).map(|id| boot(id, how(config(id, size)), seed, &witness));
@@ -168,14 +170,14 @@ impl Cluster {
         }
     }
 
-    /// Members that stand for `version`, in a cluster that may get others.
+    /// Starts a cluster whose members advertise `version` and expect peers of other versions.
     pub(super) fn start_at(version: Version, size: u64, seed: u64) -> Cluster {
         let cluster = Cluster::start(size, seed);
         cluster.ids().for_each(|id| cluster.install(id, version));
         cluster
     }
 
-    /// From the next boot on member `id` stands for `version`.
+    /// Makes member `id` advertise `version` from its next boot on.
     pub(super) fn install(&self, id: u64, version: Version) {
         *self.member(id).age.lock().unwrap() = Age {
             version,
@@ -183,13 +185,14 @@ impl Cluster {
         };
     }
 
-    /// Has member `id`, which is up, compact as it would if it were told to keep so much.
+    /// Starts automatic compaction with `retention` on the running member `id`.
     pub(super) fn compact(&self, id: u64, retention: Retention) {
         let compaction = self.member(id).life.lock().unwrap().compaction.clone();
         tokio::spawn(compaction.unwrap().run(retention));
     }
 
-    /// Boots one member more, which has been added under the next number, and finds out by itself who it is.
+    /// Boots a joining member with the next free id, and returns that id. The member must already have been added to
+    /// the cluster, and it fetches its ids from its peers.
     pub(super) fn join(&mut self, seed: u64) -> u64 {
         let id = self.members.len() as u64 + 1;
         let config = Config {
@@ -210,7 +213,7 @@ impl Cluster {
         1..=self.members.len() as u64
     }
 
-    /// The member's handle, of its present life.
+    /// Waits until member `id` is running and returns its handle.
     pub(super) async fn node(&self, id: u64) -> Node {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -226,7 +229,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the member, in its present life, would serve clients.
+    /// Waits until member `id` would serve clients.
     pub(super) async fn serves(&self, id: u64) {
         self.node(id).await;
         let sound = self.member(id).life.lock().unwrap().sound.clone();
@@ -236,7 +239,7 @@ impl Cluster {
         assert!(sound.unwrap().is_some(), "{:?}", self.failure(id));
     }
 
-    /// Why the member stopped, if it did.
+    /// Returns the error with which member `id` stopped, if any.
     pub(super) fn failure(&self, id: u64) -> Option<String> {
         self.member(id)
             .life
@@ -247,7 +250,7 @@ impl Cluster {
             .map(ToString::to_string)
     }
 
-    /// The member that leads, once every member among `of` agrees on it.
+    /// Waits until all members in `of` agree on a leader among them, and returns its id.
     pub(super) async fn leader_among(&self, of: &[u64]) -> u64 {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -270,7 +273,7 @@ impl Cluster {
         self.leader_among(&self.ids().collect::<Vec<_>>()).await
     }
 
-    /// Power cut: loses what the disk may lose.
+    /// Cuts the power of member `id`, which may lose its unsynced writes.
     pub(super) fn crash(&self, id: u64) {
         let member = self.member(id);
         member.disk.crash();
@@ -290,7 +293,7 @@ impl Cluster {
         NetSim::current().unclog_node(self.member(id).machine.id());
     }
 
-    /// Lets nothing reach a member any more; what it sends arrives.
+    /// Blocks all traffic to member `id`. Its outgoing traffic still arrives.
     pub(super) fn deafen(&self, id: u64) {
         for other in self.ids().filter(|other| *other != id) {
             NetSim::current().clog_link(
@@ -317,7 +320,7 @@ impl Cluster {
         Handle::current().resume(self.member(id).machine.id());
     }
 
-    /// Waits until every member has applied what any has, and their states are the same.
+    /// Waits until all members have applied their whole logs and have equal states. Returns the applied index.
     pub(super) async fn converge(&self) -> u64 {
         let patience = Instant::now() + PATIENCE;
         loop {
@@ -413,7 +416,7 @@ async fn live(
         Err(failure) => Some(failure),
     };
     life.lock().unwrap().failure = failure;
-    // The machine stays up without its member until the story restarts it.
+    // Keep the machine running without its member until the test restarts it.
     std::future::pending::<()>().await;
 }
 
@@ -437,12 +440,12 @@ pub(super) async fn write(node: &Node, key: &str, value: &str) -> Result<Outcome
     .await
 }
 
-/// The value of `key` in the node's present view.
+/// Returns the value of `key` in the node's current view.
 pub(super) fn read(node: &Node, key: &str) -> Option<Bytes> {
     read_in(&node.view(), key)
 }
 
-/// The value of `key` in a view.
+/// Returns the value of `key` in `view`.
 pub(super) fn read_in(view: &View, key: &str) -> Option<Bytes> {
     let range = Range {
         range: RawRange {

@@ -1,4 +1,4 @@
-//! A store whose past is forgotten in time does not grow with every write.
+//! Tests that automatic compaction keeps the store's size bounded under continuous writes.
 
 use super::cluster::{Cluster, put, simulate};
 use crate::config::{Config, Retention, SNAPSHOT_COUNT};
@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Writes `writes` values of `bytes` each second for an hour of virtual time, and gives the size of the store after ten minutes and
-/// at the end.
+/// Writes `writes` values of `bytes` bytes every second for an hour of virtual time. Returns the store's size after ten
+/// minutes and at the end.
 fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
         let cluster = Cluster::start_as(1, 150, |config| Config {

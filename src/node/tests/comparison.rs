@@ -1,4 +1,4 @@
-//! A member whose state differs from that of the others, because of a bug in how it starts, is found out.
+//! Tests that corruption checks detect a member whose state has diverged because of a planted startup bug.
 
 use super::cluster::{Cluster, PATIENCE, simulate, write};
 use super::members::{ask, done};
@@ -9,7 +9,7 @@ use crate::state::{Alarm, ApplyError, Caller, MemberOp, Op};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Three members that compare their states so.
+/// Starts three members with the given corruption check settings.
 fn start(seed: u64, at_start: bool, every: Duration) -> Cluster {
     let comparisons = Comparisons { at_start, every };
     Cluster::start_as(3, seed, |config| Config {
@@ -18,7 +18,7 @@ fn start(seed: u64, at_start: bool, every: Duration) -> Cluster {
     })
 }
 
-/// Has a member start anew with another auth revision than the others have.
+/// Restarts member `id` with a different auth revision than its peers.
 async fn corrupt(cluster: &Cluster, id: u64) {
     cluster.witness.let_members_differ();
     cluster.crash(id);
@@ -28,7 +28,7 @@ async fn corrupt(cluster: &Cluster, id: u64) {
     plant(None);
 }
 
-/// Whom the alarm names.
+/// Returns the members that have a CORRUPT alarm.
 fn corrupt_members(node: &Node) -> Vec<u64> {
     let view = node.view();
     let members = view.state.members();
@@ -56,7 +56,7 @@ fn a_member_that_differs_is_named_and_its_removal_lets_the_others_go_on() {
             assert_eq!(corrupt_members(&other), [odd]);
             let refused = write(&other, "k", "2").await.unwrap().result;
             assert_eq!(refused, Err(ApplyError::Corrupt));
-            // Whoever ends the alarm without mending anything hears it again.
+            // An alarm that is disarmed without a repair is raised again.
             let end = crate::state::AlarmChange {
                 id: odd,
                 alarm: Alarm::Corrupt,

@@ -1,4 +1,4 @@
-//! The store built anew while the member runs, and while its power is cut.
+//! Tests of defragmentation on a running member and under power cuts.
 
 use super::cluster::{Cluster, read, read_in, simulate, write};
 use crate::config::Config;
@@ -7,7 +7,7 @@ use crate::state::{Caller, Command, Op};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Longer than all others together.
+/// Size of a value that is larger than all other test data together, in bytes.
 const LONG: usize = 200_000;
 
 async fn compact(node: &Node) {
@@ -22,7 +22,7 @@ async fn compact(node: &Node) {
     outcome.result.unwrap();
 }
 
-/// Leaves room in the store, and a few keys.
+/// Writes and compacts large values, leaving a few keys and much free space in the store.
 async fn fill(node: &Node) {
     for round in 0..5 {
         write(node, "long", &"x".repeat(LONG)).await.unwrap();
@@ -35,7 +35,7 @@ async fn fill(node: &Node) {
 #[test]
 fn the_store_shrinks_and_everybody_goes_on() {
     simulate(320, 0.0, || async {
-        // The log lets go of the long values soon.
+        // A low threshold truncates the large values from the log early.
         let cluster = Cluster::start_as(3, 320, |config| Config {
             snapshot_count: 4,
             ..config
@@ -43,7 +43,7 @@ fn the_store_shrinks_and_everybody_goes_on() {
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
         fill(&node).await;
-        // Whoever reads from the old file still finds everything there.
+        // A view from before the defragmentation can still read from the old file.
         let held = node.view();
         let before = node.status().db_size;
         node.defragment().await.unwrap();
@@ -98,7 +98,8 @@ fn a_power_cut_in_the_middle_loses_nothing() {
                 break;
             }
             cut += 1;
-            // Every step of the beginning, and ever fewer of the many like each other that follow.
+            // Cut the power at every early disk operation, and at a thinning sample of the many similar ones that
+            // follow.
             operations += 1 + operations / 20;
         }
         assert!(cut > 20, "only {cut} cuts fell into it");

@@ -1,4 +1,4 @@
-//! Leadership that is handed over.
+//! Tests of leadership transfer.
 
 use super::cluster::{Cluster, simulate, write};
 use crate::node::NodeError;

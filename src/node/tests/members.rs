@@ -1,4 +1,4 @@
-//! Members that come and go while the cluster runs.
+//! Tests of adding and removing members while the cluster runs.
 
 use super::cluster::{Cluster, PATIENCE, read, simulate, write};
 use crate::node::{Hindrance, Node, NodeError, Outcome};
@@ -20,7 +20,7 @@ pub(super) async fn ask(node: &Node, caller: Caller, op: Op) -> Result<Outcome, 
         .await
 }
 
-/// Asks until it is done: members that have just come, or that are just choosing a leader, are a hindrance for a while.
+/// Proposes `op` until it succeeds. A recent join or an election can make it fail for a while.
 pub(super) async fn done(node: &Node, op: Op) {
     let patience = Instant::now() + PATIENCE;
     loop {
@@ -41,7 +41,7 @@ fn add(id: u64, learner: bool) -> Op {
     }))
 }
 
-/// What a member says of itself when it is served by a whole server.
+/// Returns the operation with which a full server publishes its name at startup.
 fn started(id: u64) -> Op {
     Op::Member(MemberOp::Publish(MemberPublish {
         id,
@@ -50,7 +50,7 @@ fn started(id: u64) -> Op {
     }))
 }
 
-/// Has a member more join, which then votes.
+/// Adds and starts one more member. If it joins as a `learner`, promotes it to a voter.
 async fn grow(cluster: &mut Cluster, seed: u64, learner: bool) {
     let id = cluster.members.len() as u64 + 1;
     let first = cluster.node(1).await;
@@ -80,7 +80,7 @@ fn members_join_and_go_on_after_every_power_cut() {
             }
             let leader = cluster.leader().await;
             write(&cluster.node(leader).await, "k", "2").await.unwrap();
-            // Two of three are enough, whichever of them came last.
+            // Any two of the three members form a quorum, regardless of the order in which they joined.
             cluster.crash(leader);
             let others: Vec<u64> = cluster.ids().filter(|id| *id != leader).collect();
             let next = cluster.leader_among(&others).await;
@@ -134,7 +134,7 @@ fn raft_does_not_hear_of_a_change_that_was_refused() {
         let remove = Op::Member(MemberOp::Remove(kept));
         let refused = ask(&node, Caller::ANONYMOUS, remove).await.unwrap();
         assert_eq!(refused.result, Err(ApplyError::UserEmpty));
-        // Now it takes the vote of the member that was to be removed.
+        // With one follower down, a commit needs the member whose removal was rejected.
         cluster.crash(away);
         done(&node, started(leader)).await;
         cluster.restart(away);
@@ -148,7 +148,7 @@ fn members_that_are_away_are_a_hindrance_but_can_be_removed() {
         let cluster = Cluster::start(3, 112);
         let leader = cluster.leader().await;
         let (away, follower) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-        // From a follower, to which the leader must say why.
+        // Propose at a follower, so that the leader has to send back the reason.
         let node = cluster.node(follower).await;
         cluster.crash(away);
         sleep(Duration::from_secs(2)).await;
@@ -160,7 +160,7 @@ fn members_that_are_away_are_a_hindrance_but_can_be_removed() {
             unhealthy
         );
         done(&node, remove(away)).await;
-        // It hears of it when it comes back.
+        // The removed member learns of its removal when it restarts.
         cluster.restart(away);
         let patience = Instant::now() + PATIENCE;
         while cluster.failure(away).is_none() {
@@ -180,14 +180,14 @@ fn a_member_follows_a_leader_of_which_it_has_not_heard_yet() {
             let leader = cluster.leader().await;
             let (behind, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
             let node = cluster.node(leader).await;
-            // Nobody has noticed yet that it is away.
+            // The leader has not yet noticed that the member is unreachable, so it allows the change.
             cluster.cut_off(behind);
             done(&node, add(4, false)).await;
             cluster.join(seed);
             done(&cluster.node(4).await, started(4)).await;
             cluster.crash(leader);
             cluster.heal(behind);
-            // Three of four are needed, so its vote is.
+            // A quorum is three of four members, so the lagging member's vote is needed.
             let next = cluster.leader_among(&[behind, other, 4]).await;
             write(&cluster.node(next).await, "k", "1").await.unwrap();
             unheard_of.fetch_add(u64::from(next == 4), Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Stories about a cluster of members in one simulation, driven through [`super::Node`] without the client api.
+//! Tests of the node. Most run a simulated cluster and drive it through [`super::Node`], without the client API.
 
 #[cfg(not(simulated))]
 mod rot;

@@ -1,4 +1,4 @@
-//! What a member does with what its peers should never send.
+//! Tests of how a member handles invalid input on its peer port.
 
 use super::cluster::{Cluster, PATIENCE, put, simulate, write};
 use crate::node::versions::handshake::introduce;
@@ -20,7 +20,7 @@ use tonic::{Code, Request};
 
 const CLUSTER: u64 = 77;
 
-/// Runs `story` on a machine that is no member, against the cluster's leader.
+/// Starts a cluster and runs `story` on a machine outside it, with a peer client connected to the leader.
 fn intrude<F, Fut>(seed: u64, story: F)
 where
     F: FnOnce(Cluster, u64, PeerClient<Channel>) -> Fut + Send + 'static,
@@ -44,7 +44,8 @@ where
     });
 }
 
-/// How the member ends a stream on which it gets `frame`; `None` if it does not.
+/// Sends `frame` on a new stream. Returns the error code with which the member ends the stream, or `None` if the stream
+/// stays open.
 async fn end_of_stream(client: &mut PeerClient<Channel>, frame: RaftFrame) -> Option<Code> {
     let (frames, outgoing) = mpsc::channel(1);
     let mut request = Request::new(ReceiverStream::new(outgoing));
@@ -71,7 +72,7 @@ fn frame(message: &Message) -> RaftFrame {
 }
 
 fn message(kind: MessageType, from: u64, to: u64) -> Message {
-    // Far above every term of the cluster: raft would believe it.
+    // The term is far above the cluster's, so raft would act on the message.
     let mut message = Message {
         from,
         to,

@@ -1,5 +1,5 @@
-//! Whatever happens to the files of a data directory, a member that is started on it says what is wrong, or has
-//! everything it ever promised.
+//! Fuzzes the files of a data directory. A member that starts on damaged files must either report an error or recover
+//! everything that it acknowledged.
 
 use super::super::member::Member;
 use super::super::opening::open;
@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 const SEED: u64 = 20_240;
 const MUTATIONS: u64 = 2_500;
-/// How long one start may take before it counts as hung.
+/// Time after which a start counts as hung.
 const PATIENCE: Duration = Duration::from_secs(30);
 const STORE: &str = "member.redb";
 const COMMITS: &str = "member.commits";
@@ -35,7 +35,8 @@ const BLOBS: &str = "member.blobs";
 const SECTOR: usize = 512;
 const PAGE: usize = 4096;
 
-/// Splitmix64, as in `platform/seeded.rs`, which exists in simulations only.
+/// SplitMix64 random number generator. A copy of the one in `platform/seeded.rs`, which exists only in simulation
+/// builds.
 struct Chance(u64);
 
 impl Chance {
@@ -56,10 +57,10 @@ impl Chance {
     }
 }
 
-/// The files of a data directory.
+/// Contents of the files in a data directory, by file name.
 type Files = BTreeMap<&'static str, Vec<u8>>;
 
-/// Everything that a member finds in them.
+/// All data that a member recovers from a data directory.
 #[derive(Debug, PartialEq)]
 struct Content {
     state: State,
@@ -77,7 +78,7 @@ fn config() -> Config {
     Config::of_test(1, vec![member])
 }
 
-/// A directory in memory where there is one: a fuzz test need not wear out a disk.
+/// Creates a temporary directory, in memory if possible, to spare the disk.
 fn directory() -> TempDir {
     TempDir::new_in("/dev/shm")
         .or_else(|_| TempDir::new())
@@ -99,7 +100,8 @@ fn write(directory: &Path, files: &Files) {
     }
 }
 
-/// Starts a member on `directory` and has it apply `ops`; gives the files as a kill would leave them.
+/// Starts a member on `directory`, applies `ops` and stops it. Returns the files as they were before the stop, as a
+/// kill would leave them.
 async fn run(directory: &Path, ops: Vec<Op>) -> Files {
     let (stop, stopped) = watch::channel(false);
     let (config, disk) = (config(), disk(directory));
@@ -109,7 +111,7 @@ async fn run(directory: &Path, ops: Vec<Op>) -> Files {
     for op in ops {
         propose(&member.node, op).await;
     }
-    // The newest note may still be on its way, behind the pause after the one before.
+    // The commit counter is written with a pause between updates, so wait for its last update.
     tokio::time::sleep(Duration::from_millis(300)).await;
     let killed = read(directory);
     stop.send_replace(true);
@@ -136,7 +138,8 @@ fn put(key: String, value: usize) -> Op {
     })
 }
 
-/// Keys, users, roles and tokens, auth switched on last: nobody here is logged in.
+/// Returns puts and, if `auth` is set, operations that create users, roles and tokens. Auth is enabled late because the
+/// test proposes anonymously.
 fn ops(auth: bool) -> Vec<Op> {
     let mut ops: Vec<Op> = (0..40)
         .map(|at| put(format!("foo/{}", at % 15), at * 50))
@@ -168,7 +171,7 @@ fn ops(auth: bool) -> Vec<Op> {
     ops.extend((0..5).map(|at| {
         Op::Authenticate(Authenticate {
             user: "alice".into(),
-            // The auth revision that made her: root, its role and its grant came first.
+            // The auth revision at which alice was created, after root, its role and its grant.
             epoch: 5,
             kind: TokenKind::Simple,
             prefix_hash: [at; 32],
@@ -178,7 +181,7 @@ fn ops(auth: bool) -> Vec<Op> {
     ops
 }
 
-/// What a start on `directory` finds, read as the member reads it, once it has applied its log to the end.
+/// Opens `directory` as a starting member does, applies the whole log, and returns the recovered data.
 async fn start(directory: &Path) -> Result<Content, MemberError> {
     let (storage, loaded, commits) =
         open(&config(), Age::default(), false, true, &disk(directory)).await?;
@@ -211,18 +214,18 @@ fn block_on<T>(story: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build().unwrap();
     let told = runtime.block_on(story);
-    // The thread that notes commits pauses after each, and nobody here needs its next one.
+    // Do not wait for the thread that writes the commit counter, which sleeps after each update.
     runtime.shutdown_background();
     told
 }
 
-/// A data directory of a short life, at three of its moments.
+/// A data directory at three points of a short run.
 struct Life {
-    /// After its first half, stopped in good order.
+    /// After the first half of the run and a clean shutdown.
     older: Files,
-    /// At its end, killed.
+    /// At the end of the run, as a kill would leave it.
     killed: Files,
-    /// At its end, stopped in good order.
+    /// At the end of the run, after a clean shutdown.
     stopped: Files,
 }
 
@@ -258,7 +261,7 @@ const KINDS: [&str; 12] = [
     "a deleted file",
 ];
 
-/// Damages one of `files`; says how.
+/// Applies one random kind of damage to one of `files`. Returns the kind's index and a description.
 fn damage(files: &mut Files, older: &Files, chance: &mut Chance) -> (usize, String) {
     let name = match chance.below(10) {
         0 => COMMITS,
@@ -302,7 +305,7 @@ fn damage(files: &mut Files, older: &Files, chance: &mut Chance) -> (usize, Stri
     (kind, format!("{} at {at} of {name}", KINDS[kind]))
 }
 
-/// Somewhere in the file, mostly where it holds something.
+/// Returns a random offset in the file, preferring pages that are not all zeros.
 fn place(bytes: &[u8], chance: &mut Chance) -> usize {
     for _ in 0..20 {
         let at = chance.below(bytes.len());
@@ -327,7 +330,7 @@ struct Tally {
     served: u64,
 }
 
-/// Runs every mutation; sends what it does before each.
+/// Runs all mutations, sending a description of each one before it starts.
 fn fuzz(told: &mpsc::Sender<String>) -> [Tally; KINDS.len()] {
     let life = live();
     let moments = [&life.killed, &life.stopped].map(|files| {
@@ -355,7 +358,8 @@ fn fuzz(told: &mpsc::Sender<String>) -> [Tally; KINDS.len()] {
             }
             Err(error) => {
                 let text = error.to_string();
-                // Values are read only when somebody wants them, by a member that has named its files when it began.
+                // Only an error from opening must name the directory. Values are read on demand, after the member has
+                // logged its paths at startup.
                 let is_refused = matches!(error, MemberError::Open { .. });
                 let named = text.contains(&place.path().display().to_string());
                 assert!(named || !is_refused, "{what}: {text}");
@@ -413,7 +417,7 @@ fn a_store_that_has_gone_back_in_time_is_refused() {
         let refused = refusal(&files);
         let is_told = matches!(refused, StorageError::OtherJournal { .. });
         assert!(is_told, "{refused}");
-        // All that stands beside it may be as old: the counter of commits still knows better.
+        // Even if the journal and the blobs are rolled back too, the commit counter detects it.
         for beside in [JOURNAL, BLOBS] {
             files.insert(beside, life.older[beside].clone());
         }

@@ -1,10 +1,11 @@
-//! Members that lag behind the log's beginning, and what may happen to them while they catch up.
+//! Tests of followers that need a snapshot, and of faults while they catch up.
 
 use super::cluster::{Cluster, PATIENCE, SNAPSHOT_COUNT, read, simulate, write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Disk operations after which the power is cut, in steps: more than staging and install take.
+/// Numbers of disk operations after which the power is cut. The range covers more than staging and installing a
+/// snapshot take.
 const FUSES: std::ops::Range<u64> = 0..160;
 
 async fn write_many(cluster: &Cluster, through: u64, from: u64, count: u64) {
@@ -35,7 +36,8 @@ async fn check(cluster: &Cluster, count: u64) {
     }
 }
 
-/// A cluster one of whose followers is so far behind that only a snapshot helps; and that follower.
+/// Starts a cluster with an isolated follower that lags so far that it needs a snapshot. Returns the cluster and the
+/// follower's id.
 async fn lagging(seed: u64, count: u64) -> (Cluster, u64) {
     let cluster = Cluster::start(3, seed);
     let leader = cluster.leader().await;
@@ -54,7 +56,7 @@ fn a_member_that_needs_what_the_log_has_lost_gets_the_state() {
         cluster.heal(follower);
         check(&cluster, count).await;
         assert!(cluster.witness.installed() > 0);
-        // It goes on from there like any other.
+        // After the snapshot, the follower works like any other member.
         write_many(&cluster, follower, count, 10).await;
         cluster.crash(follower);
         cluster.restart(follower);
@@ -103,7 +105,7 @@ fn an_install_that_is_cut_short_at_any_disk_operation_has_happened_or_not() {
             let disk = &cluster.members[usize::try_from(follower).unwrap() - 1].disk;
             disk.set_fuse(Some(fuse));
             cluster.heal(follower);
-            // Until the fuse has blown, or everything has gone well.
+            // Wait until the power cut has happened or the install has had time to finish.
             let patience = Instant::now() + Duration::from_secs(3);
             while cluster.failure(follower).is_none() && Instant::now() < patience {
                 sleep(Duration::from_millis(5)).await;

@@ -1,4 +1,4 @@
-//! One fault each.
+//! Tests of basic cluster behaviour, with at most one fault each.
 
 use super::cluster::{Cluster, PATIENCE, config, put, read, simulate, write};
 use crate::node::NodeError;
@@ -195,8 +195,8 @@ fn concurrent_barriers_are_all_answered() {
     });
 }
 
-/// The proposal is appended by a leader that can no longer reach anyone, and must be dropped when the others have gone
-/// on; it is then proposed again, and applied exactly once (the witness checks that).
+/// An isolated leader appends a proposal, which is overwritten after the other members elect a new leader. The proposal
+/// must then be resent and applied exactly once, which the cluster's observer checks.
 #[test]
 fn a_cut_off_leaders_proposal_is_proposed_again_after_the_heal() {
     simulate(8, 0.0, || async {
@@ -237,9 +237,9 @@ fn a_member_without_a_quorum_says_so() {
             cluster.crash(*id);
         }
         let node = cluster.node(leader).await;
-        // The leader does not know yet that it is alone.
+        // The leader has not yet noticed that it has lost its quorum.
         assert_eq!(write(&node, "k", "v").await, Err(NodeError::Timeout));
-        // By now it has stepped down.
+        // The leader has stepped down by now.
         assert_eq!(write(&node, "k", "v").await, Err(NodeError::NoLeader));
         let deadline = Instant::now() + Duration::from_secs(2);
         assert_eq!(node.read_index(deadline).await, Err(NodeError::NoLeader));
@@ -262,7 +262,7 @@ fn an_entry_above_the_limit_is_refused() {
     });
 }
 
-/// Entries as large as the limit reach a follower that was away for more of them than one frame holds.
+/// A restarted follower catches up on maximum-size entries that together exceed one frame.
 #[test]
 fn a_follower_catches_up_on_large_entries() {
     simulate(11, 0.0, || async {

@@ -1,4 +1,5 @@
-//! Tokens in a cluster: who uses one keeps it, and who does not loses it in time, whoever leads.
+//! Tests of token expiry in a cluster: a used token stays valid and an idle one expires in time, also across leader
+//! changes.
 
 use super::cluster::{Cluster, SNAPSHOT_COUNT, simulate};
 use crate::node::{Node, Outcome};
@@ -11,10 +12,10 @@ use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// From tick to log to every member, once for the use and once for the expiry.
+/// Allowance for the delay from a tick through the log to every member, once for the use and once for the expiry.
 const ON_ITS_WAY: Duration = Duration::from_millis(400);
 
-/// Proposes as the cluster itself, which may do everything.
+/// Proposes `op` as the internal caller, which has every permission.
 async fn propose(node: &Node, op: Op) -> Outcome {
     let caller = Caller {
         identity: Identity::Internal,
@@ -29,7 +30,7 @@ async fn propose(node: &Node, op: Op) -> Outcome {
     node.propose(command, deadline).await.unwrap()
 }
 
-/// Switches auth on, with `root` as the only user.
+/// Enables auth, with `root` as the only user.
 async fn guard(node: &Node) {
     let root = UserAdd {
         name: ROOT.into(),
@@ -59,7 +60,7 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
     }
 }
 
-/// A token that is used on the living members in turn, every four fifths of a lifetime.
+/// A token that the test uses every four fifths of a lifetime, on each running member in turn.
 struct Used<'a> {
     cluster: &'a Cluster,
     key: TokenKey,
@@ -68,7 +69,8 @@ struct Used<'a> {
 }
 
 impl Used<'_> {
-    /// Uses the token until another one is gone on member `at`; gives that moment. Both are looked at all the time.
+    /// Keeps using this token until the token `other` has expired on member `at`, and returns that time. Asserts
+    /// throughout that this token stays valid.
     async fn until_gone(&mut self, other: &TokenKey, at: u64) -> Instant {
         let start = Instant::now();
         loop {
@@ -127,7 +129,7 @@ fn an_idle_token_dies_in_time_and_a_used_one_lives_also_under_the_next_leader() 
             let gone = used.until_gone(&heir, new).await;
             assert_in_time(gone - elected);
 
-            // What the old leader stored says nothing else.
+            // After its restart, the old leader agrees on both tokens.
             cluster.restart(old);
             cluster.converge().await;
             let view = cluster.node(old).await.view();
@@ -159,7 +161,7 @@ fn a_use_at_a_member_that_was_cut_off_is_reported_once_it_is_back() {
             sleep(TTL / 4).await;
             cluster.heal(lagging);
             sleep(TTL * 3 / 4).await;
-            // Idle for one and a half, were it not for that use.
+            // Without that use, the token would have been idle for one and a half lifetimes.
             let token = node.view().state.token(&key).cloned();
             assert!(token.is_some_and(|token| token.refresh_count > 0));
         });

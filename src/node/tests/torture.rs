@@ -1,4 +1,4 @@
-//! Everything at once: crashes inside commits, partitions and pauses under load.
+//! Stress test that combines crashes during commits, partitions and pauses under write load.
 
 use super::cluster::{Cluster, HEARTBEAT, PATIENCE, read, simulate, write};
 use crate::config::TOKEN_TTL;
@@ -11,10 +11,11 @@ use tokio::time::{Instant, sleep};
 const SEEDS: u64 = 50;
 const FAULTS: u64 = 8;
 const WRITERS: u64 = 4;
-/// So few that most members that were away get a snapshot.
+/// Truncation threshold, low enough that most members need a snapshot after a fault.
 const SNAPSHOT_COUNT: u64 = 10;
 
-/// A generator of its own for each purpose, so that one more draw here does not change what happens there.
+/// Random number generator. Each task has its own, so that an extra random value in one task does not affect the
+/// others.
 struct Chance(u64);
 
 impl Chance {
@@ -35,7 +36,7 @@ impl Chance {
 #[test]
 fn members_agree_and_keep_what_they_acknowledged() {
     let (acknowledged, installed) = (AtomicU64::new(0), AtomicU64::new(0));
-    // It is the longest test by far, so it takes two processors.
+    // This is by far the longest test, so it runs on two threads.
     std::thread::scope(|scope| {
         for first in [0, 1] {
             let (acknowledged, installed) = (&acknowledged, &installed);
@@ -49,7 +50,7 @@ fn members_agree_and_keep_what_they_acknowledged() {
         }
     });
     let (acknowledged, installed) = (acknowledged.into_inner(), installed.into_inner());
-    // A torture that acknowledges nothing proves nothing.
+    // The test proves nothing unless enough writes were acknowledged.
     assert!(
         acknowledged > 100 * SEEDS,
         "only {acknowledged} writes were acknowledged"
@@ -60,7 +61,7 @@ fn members_agree_and_keep_what_they_acknowledged() {
     );
 }
 
-/// How many writes were acknowledged, and how many snapshots installed.
+/// Runs one seed and returns the number of acknowledged writes and of installed snapshots.
 async fn one_run(seed: u64) -> (u64, u64) {
     let cluster = Arc::new(Cluster::start_with(3, seed, TOKEN_TTL, SNAPSHOT_COUNT));
     let acked: Arc<Mutex<BTreeMap<String, u64>>> = Arc::default();
@@ -109,7 +110,7 @@ async fn keep_writing(
     while Instant::now() < until {
         count += 1;
         let node = cluster.node(1 + chance.below(3)).await;
-        // A key is written once, so a lost answer leaves no doubt about a later value.
+        // Each key is written once, so a write with an unknown outcome cannot affect an acknowledged value.
         let key = format!("{writer}/{count}");
         if write(&node, &key, &count.to_string()).await.is_ok() {
             acked.lock().unwrap().insert(key, count);
@@ -124,7 +125,7 @@ async fn one_fault(cluster: &Cluster, chance: &mut Chance) {
     let id = 1 + chance.below(3);
     match chance.below(4) {
         0 => {
-            // A power cut after a few more disk operations, so most often inside a commit.
+            // Cut the power after a few more disk operations, which usually falls inside a commit.
             let disk = &cluster.members[usize::try_from(id).unwrap() - 1].disk;
             disk.set_fuse(Some(chance.below(20)));
             sleep(chance.millis(50, 500)).await;

@@ -1,5 +1,4 @@
-//! A snapshot from one store to another, part by part, without a network: what is lost, repeated, broken or from somebody
-//! else.
+//! Tests of snapshot transfer between two stores, without a network: lost, repeated, corrupted and foreign parts.
 
 use crate::node::snapshot::inbox::{Inbox, Standing, Taken};
 use crate::node::snapshot::offers::{Offer, Offers};
@@ -41,7 +40,7 @@ fn open(member_id: u64) -> (Storage, Loaded) {
     .unwrap()
 }
 
-/// A store that has applied something of every kind.
+/// Returns a sender's store that has applied auth, v2 and key-value entries.
 fn full() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
@@ -83,7 +82,7 @@ fn full() -> Storage {
     storage
 }
 
-/// What the sender announces, and the offer behind it.
+/// Returns the sender's announcement (part 0) and the offer that it refers to.
 fn announce(offers: &mut Offers, storage: &Storage, term: u64) -> (pb::SnapshotPart, Arc<Offer>) {
     let mut message = Message {
         from: SENDER,
@@ -146,7 +145,7 @@ impl Pair {
         self.inbox.take(part, STANDING, &self.to).unwrap()
     }
 
-    /// Hands over everything from `number` on; gives what raft is to hear, and how many parts it took.
+    /// Sends all parts from `number` on. Returns the message for raft and the number of the last part.
     fn finish(&mut self, offer: &Offer, mut number: u64) -> (Message, u64) {
         loop {
             let taken = self.take(part(offer, number));
@@ -172,7 +171,7 @@ impl Pair {
 #[test]
 fn what_arrives_is_what_was_sent() {
     let mut pair = Pair::new();
-    // What the receiver had must go, its log included.
+    // The install must remove the receiver's existing data, including its log.
     let transaction = pair.to.begin(Durability::Synced).unwrap();
     let mut tables = transaction.tables();
     let entry = Entry {
@@ -234,7 +233,7 @@ fn a_broken_transfer_goes_on_where_it_was() {
         pair.take(part(&offer, number));
     }
     assert_eq!(pair.offers.ended(RECEIVER, offer.id, false), None);
-    // The same member leads in a later term by now.
+    // The same member is now the leader of a later term.
     let (announcement, again) = announce(&mut pair.offers, &pair.from, 6);
     assert_eq!(again.id, offer.id);
     assert_eq!(wanted(&pair.take(announcement)), 5);

@@ -1,37 +1,36 @@
-//! When tokens that nobody uses are due to expire, as the leader sees it. Time is an argument: the leader's own monotonic
-//! clock.
+//! Decides on the leader when idle tokens expire. The caller passes in the time of the leader's monotonic clock.
 //!
-//! A token is due one lifetime and a quarter after this leader applied its last report of use, or its login; a leader
-//! that begins gives every token the full time again. No deadline is kept for a single token: the state holds tokens in
-//! the order of their last entries, entries are applied in that order, and so a few remembered moments ("at this time I
-//! had applied up to here") say which tokens are due.
+//! A token expires 1.25 lifetimes after this leader applied its login or its last refresh. A new leader gives every
+//! token the full time again. No per-token deadline is stored. The state orders tokens by the index of their last
+//! entry, and entries are applied in index order, so a few samples of (time, applied index) identify the expired
+//! tokens.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Moments remembered in one lifetime. A token may live that much longer: a lifetime by this number.
+/// Number of samples kept per lifetime. Sampling can delay an expiry by up to one lifetime divided by this number.
 const MOMENTS_PER_LIFETIME: u32 = 256;
 
-/// What a leader remembers of when it applied what.
+/// The leader's samples of its applied index over time, used to find expired tokens.
 #[derive(Debug)]
 pub(in crate::node) struct Deadlines {
-    /// How long a token lives after its last entry.
+    /// Time from a token's last entry to its expiry.
     life: Duration,
-    /// Shortest time between moments.
+    /// Minimum time between two samples.
     spacing: Duration,
-    /// A leader that has not looked for this long stood still, and has not read what others sent to it meanwhile.
+    /// Gap between polls above which the leader is assumed to have been paused, and may have unread reports of use.
     still: Duration,
-    /// The term in which this member leads, if it does.
+    /// Term in which this member is the leader; `None` if it is not.
     leads: Option<u64>,
-    /// At this time, everything up to this index had been applied. Both grow.
+    /// Samples of (time, applied index), ascending in both.
     moments: VecDeque<(Duration, u64)>,
-    /// Tokens whose last entry stands here or before are due; 0 for none.
+    /// Tokens whose last entry is at or before this index have expired; 0 if none have.
     due: u64,
     looked: Duration,
 }
 
 impl Deadlines {
-    /// Deadlines of tokens that live for `lifetime`, at a member that does not lead.
+    /// Creates the deadlines for tokens with this `lifetime`, on a member that is not the leader.
     pub(in crate::node) fn new(lifetime: Duration) -> Deadlines {
         Deadlines {
             life: lifetime + lifetime / 4,
@@ -44,8 +43,8 @@ impl Deadlines {
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does; true if that is news. Every token then gets its full
-    /// time.
+    /// Records the term in which this member is the leader, or `None` if it is not. Returns true if that is a change,
+    /// which gives every token its full time again.
     pub(in crate::node) fn lead(&mut self, term: Option<u64>) -> bool {
         let changed = self.leads != term;
         if changed {
@@ -56,13 +55,13 @@ impl Deadlines {
         changed
     }
 
-    /// Takes note that everything up to `index` has been applied by now.
+    /// Records that all entries up to `index` have been applied by time `now`.
     pub(in crate::node) fn applied(&mut self, now: Duration, index: u64) {
         let known = self.moments.back().map_or(self.due, |(_, known)| *known);
         if self.leads.is_none() || index <= known {
             return;
         }
-        // The last moment moves until it is far enough from the one before.
+        // Replace the last sample until it is far enough from the one before it.
         let before_last = self.moments.iter().nth_back(1);
         if before_last.is_some_and(|(when, _)| *when + self.spacing > now) {
             self.moments.pop_back();
@@ -70,7 +69,8 @@ impl Deadlines {
         self.moments.push_back((now, index));
     }
 
-    /// Up to which log index tokens are due, if this member leads and any can be.
+    /// Returns the log index up to which tokens have expired. Returns `None` if no token has, if this member is not the
+    /// leader, or if it has just resumed from a pause.
     pub(in crate::node) fn look(&mut self, now: Duration) -> Option<u64> {
         while let Some((when, index)) = self.moments.front().copied()
             && when + self.life <= now
@@ -88,10 +88,10 @@ impl Deadlines {
 mod tests {
     use super::*;
 
-    /// 1¼ of it is 10 s.
+    /// Token lifetime, chosen so that 1.25 lifetimes are 10 s.
     const LIFETIME: Duration = Duration::from_secs(8);
 
-    /// Looks every 100 ms up to a time, in milliseconds; gives what is due then.
+    /// Polls every 100 ms up to `until_ms` and returns the last result.
     fn look(deadlines: &mut Deadlines, until_ms: u64) -> Option<u64> {
         let start = u64::try_from(deadlines.looked.as_millis()).unwrap();
         let mut due = None;
@@ -158,7 +158,7 @@ mod tests {
     fn moments_are_few_and_never_make_a_token_due_early() {
         let mut deadlines = Deadlines::new(LIFETIME);
         deadlines.lead(Some(2));
-        // An entry in every millisecond, whose index is the time.
+        // Apply one entry per millisecond, with the time as its index.
         for ms in 1..=30_000 {
             applied(&mut deadlines, ms, ms);
             let Some(due) = deadlines.look(Duration::from_millis(ms)) else {
@@ -166,7 +166,7 @@ mod tests {
                 continue;
             };
             let exact = ms - 10_000;
-            // 8 s by 256 is 31 ms, and the last moment may have moved once that far.
+            // 8 s / 256 is 31 ms, and the last sample may have moved by that much.
             assert!((exact.saturating_sub(32)..=exact).contains(&due), "{due}");
         }
         assert!(

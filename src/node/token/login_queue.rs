@@ -1,12 +1,12 @@
-//! A stand-in for a planted bug: a queue with little room between whoever applies logins and whoever expires tokens. Etcd had
-//! one up to 3.1.3, and a lock that both wanted (#7492). Here the event loop does both, one after the other.
+//! A small bounded queue between applying logins and expiring tokens, used only by a planted bug. etcd up to 3.1.3 had
+//! such a queue, and a lock that both sides needed (#7492). Here the event loop runs both sides in turn.
 
 use tokio::sync::Semaphore;
 
-/// Logins for which there is room: more than a member applies between two ticks, unless it has to catch up.
+/// Capacity of the queue: more logins than a member applies between two ticks, unless it is catching up.
 const ROOM: usize = 8;
 
-/// Logins that the next tick takes note of.
+/// Planted bug: a bounded queue of applied logins that only the next tick drains.
 pub(in crate::node) struct LoginQueue(Semaphore);
 
 impl LoginQueue {
@@ -14,7 +14,7 @@ impl LoginQueue {
         LoginQueue(Semaphore::new(ROOM))
     }
 
-    /// Puts logins in, and waits while there is no room.
+    /// Adds this many logins, waiting while the queue is full.
     pub(in crate::node) async fn put(&self, logins: usize) {
         for _ in 0..logins {
             if let Ok(place) = self.0.acquire().await {
@@ -23,7 +23,7 @@ impl LoginQueue {
         }
     }
 
-    /// Takes out all that is there.
+    /// Removes all queued logins.
     pub(in crate::node) fn empty(&self) {
         self.0.add_permits(ROOM - self.0.available_permits());
     }

@@ -1,6 +1,6 @@
-//! Keeps simple tokens alive while they are used and ends them when they are not: at every tick it may give the event
-//! loop proposals of the cluster's own. Every member reports the uses that it saw; only the leader proposes that tokens
-//! expire. What happens to a token is decided when the entry is applied.
+//! Refreshes simple tokens that are in use and expires idle ones, through internal proposals made on ticks. Every
+//! member reports the uses that it has seen, but only the leader proposes expiry. Whether a token expires is decided
+//! when the entry is applied.
 
 mod deadlines;
 mod login_queue;
@@ -21,9 +21,10 @@ use crate::state::{Op, State, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tokens in one proposal to expire; more wait for the next tick.
+/// Maximum number of tokens in one expiry proposal. Further tokens wait for the next tick.
 const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 
+/// Proposes refreshes for the simple tokens used on this member and, on the leader, the expiry of idle tokens.
 pub(in crate::node) struct TokenKeeper {
     clock: Clock,
     uses: Arc<TokenUses>,
@@ -32,7 +33,7 @@ pub(in crate::node) struct TokenKeeper {
     deadlines: Deadlines,
     report: Option<Errand>,
     expiry: Option<Errand>,
-    /// For a planted bug.
+    /// Used only by the planted bug `TokenKeeperLockCycle`.
     logins: LoginQueue,
 }
 
@@ -55,22 +56,22 @@ impl TokenKeeper {
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does. What an earlier leadership found due is not sent
-    /// any more.
+    /// Records the term in which this member is the leader, or `None` if it is not. A change cancels any expiry
+    /// proposal from the earlier term that has not been sent.
     pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
         if self.deadlines.lead(term) {
             self.expiry = None;
         }
     }
 
-    /// Takes note that `state` is what has been applied by now.
+    /// Records the current time for the applied index of `state`.
     pub(in crate::node) fn applied(&mut self, state: &State) {
         let index = state.meta().applied_index;
         self.deadlines.applied(self.clock.mono(), index);
     }
 
-    /// For a planted bug: hands the logins among what has been applied to the next tick, and waits for room, which nobody but
-    /// that tick makes.
+    /// Planted bug: queues the applied logins for the next tick and waits for free capacity. Only a tick frees
+    /// capacity, so the event loop deadlocks if the queue is full.
     pub(in crate::node) async fn hand_over(&self, happened: &[Happened]) {
         if planted(Bug::TokenKeeperLockCycle) {
             let writes = happened.iter().flat_map(|happened| &happened.writes);
@@ -79,7 +80,8 @@ impl TokenKeeper {
         }
     }
 
-    /// What is to be proposed now. Reports come first, so that a use outruns the expiry that it speaks against.
+    /// Returns the proposals that are due. The refresh comes first, so that a use is applied before an expiry of the
+    /// same token.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

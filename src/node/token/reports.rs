@@ -1,29 +1,30 @@
-//! Which uses of tokens this member reports through the log, and when again. Time is an argument: the member's own
-//! monotonic clock.
+//! Decides which token uses this member reports through the log, and when. The caller passes in the time of the
+//! member's monotonic clock.
 //!
-//! A token is reported at most once in a quarter of a lifetime. A use in the quarter after a report needs none of its
-//! own: the leader lets a token live for one lifetime and a quarter from the report on. A report whose fate stays unknown
-//! is made again: twice is as good as once.
+//! A token is reported at most once per quarter of a lifetime. A use within a quarter after a report needs no report of
+//! its own, because the leader keeps a token for 1.25 lifetimes after a report. A report with an unknown outcome is
+//! repeated, which is harmless.
 
 use crate::state::TokenKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Tokens in one report: 48 kB, and ten thousand tokens a second at one report in a tick of 100 ms.
+/// Maximum number of tokens in one report. That is 48 kB, or ten thousand tokens per second with one report per 100 ms
+/// tick.
 const TOKENS_PER_REPORT_MAX: usize = 1024;
 
-/// Uses that were seen and uses that were reported.
+/// Tracks which token uses have been reported through the log and which still need a report.
 #[derive(Debug)]
 pub(in crate::node) struct Reports {
-    /// How long a report covers further uses.
+    /// Period after a report during which further uses of the same token need no report.
     quiet: Duration,
-    /// How long a report may be on its way before it is made again.
+    /// Time after which an unconfirmed report is repeated.
     patience: Duration,
-    /// Used, to be reported.
+    /// Tokens that have been used and still need a report.
     unreported: BTreeSet<TokenKey>,
-    /// When each token was last reported, if its quiet time is not over.
+    /// Time of each token's last report, while that report still covers new uses.
     reported: BTreeMap<TokenKey, Duration>,
-    /// The same in the order of time, with entries that no longer count.
+    /// The reports in `reported`, ordered by time. May contain stale entries.
     order: VecDeque<(Duration, TokenKey)>,
     on_its_way: Option<Report>,
 }
@@ -35,11 +36,12 @@ struct Report {
 }
 
 impl Reports {
-    /// Reports for tokens that live for `lifetime`.
+    /// Creates a reporter for tokens with this `lifetime`.
     pub(in crate::node) fn new(lifetime: Duration) -> Reports {
         Reports {
             quiet: lifetime / 4,
-            // A client that uses its token once in a lifetime has a quarter left when its use was lost on the way.
+            // A client that uses its token once per lifetime leaves only a quarter of a lifetime to repeat a lost
+            // report.
             patience: lifetime / 8,
             unreported: BTreeSet::new(),
             reported: BTreeMap::new(),
@@ -48,7 +50,7 @@ impl Reports {
         }
     }
 
-    /// These tokens have been used, by now.
+    /// Records uses of `tokens` at time `now`.
     pub(in crate::node) fn used(
         &mut self,
         now: Duration,
@@ -67,7 +69,8 @@ impl Reports {
         self.unreported.extend(uncovered);
     }
 
-    /// What to report now: nothing while an earlier report is on its way. Tokens that are gone are left out.
+    /// Returns the tokens to report now, omitting those that no longer exist. Returns `None` if there are none or an
+    /// earlier report is in flight.
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
@@ -98,18 +101,18 @@ impl Reports {
         Some(tokens)
     }
 
-    /// Whether the report has been on its way for so long that it counts as lost.
+    /// Whether the report in flight has been pending for so long that it counts as lost.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
         let report = self.on_its_way.as_ref();
         report.is_some_and(|report| report.sent + self.patience <= now)
     }
 
-    /// The report stands in the log.
+    /// Records that the report in flight has been applied.
     pub(in crate::node) fn arrived(&mut self) {
         self.on_its_way = None;
     }
 
-    /// Nobody knows what became of the report: what it covered is to be reported again.
+    /// Records that the report in flight has an unknown outcome, so that its tokens are reported again.
     pub(in crate::node) fn lost(&mut self) {
         for key in self.on_its_way.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
@@ -131,7 +134,7 @@ mod tests {
         }
     }
 
-    /// Indices of the tokens that are reported at a time, in milliseconds.
+    /// Returns the indices of the tokens reported at time `ms`, in milliseconds.
     fn next(reports: &mut Reports, ms: u64) -> Vec<u64> {
         let tokens = reports.next(Duration::from_millis(ms), |_| true);
         let tokens = tokens.into_iter().flatten();
@@ -181,7 +184,7 @@ mod tests {
         reports.lost();
         assert_eq!(next(&mut reports, 1_000), [1, 2]);
         reports.arrived();
-        // The quiet time of the first report, which is over, is not that of the second.
+        // The first report no longer covers this use, but the second one does.
         used(&mut reports, 2_500, &[1]);
         assert_eq!(next(&mut reports, 2_500), [0_u64; 0]);
     }

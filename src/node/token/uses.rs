@@ -1,28 +1,28 @@
-//! Which tokens calls on this member have presented since the event loop last asked. Calls write, the event loop takes;
-//! neither waits.
+//! Collects the tokens that calls on this member have presented. Calls add tokens and the event loop drains them,
+//! without waiting for each other.
 
 use crate::state::TokenKey;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Each token once, however often it was used; only tokens that were found alive come here, so there are never many more
-/// than there are tokens.
+/// Set of the tokens used since the event loop last drained it. Only valid tokens are added, so the set is never much
+/// larger than the token table.
 #[derive(Debug, Default)]
 pub(in crate::node) struct TokenUses(Mutex<BTreeSet<TokenKey>>);
 
 impl TokenUses {
-    /// A call has used the token.
+    /// Records that a call has used the token.
     pub(in crate::node) fn note(&self, key: TokenKey) {
         self.used().insert(key);
     }
 
-    /// The tokens used since the last time.
+    /// Removes and returns the tokens used since the last call.
     pub(in crate::node) fn take(&self) -> BTreeSet<TokenKey> {
         std::mem::take(&mut self.used())
     }
 
     fn used(&self) -> MutexGuard<'_, BTreeSet<TokenKey>> {
-        // An insertion that panicked has left the set as it was, or with the token in it.
+        // Poisoning is ignored: an insertion that panicked leaves the set valid, with or without the token.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,15 +1,16 @@
-//! Requests that every member can read, and that builds from before 0.1.0 decide otherwise. Who among the members that tell nobody
-//! their version is such a one, nobody knows; so these requests wait until none of them is left.
+//! Identifies requests that every member can decode but that builds before 0.1.0 apply differently. Such builds cannot
+//! be distinguished from other members that send no version, so these requests are held back until every member sends
+//! one.
 
 use crate::state::{Caller, DeleteRange, Identity, MemberOp, Op, Range, State, Txn, TxnOp};
 
-/// Whether members of every age decide alike what `caller` asks for in this state.
+/// Whether members of every version apply `op` from `caller` identically in this state.
 pub(super) fn is_decided_alike(state: &State, caller: &Caller, op: &Op) -> bool {
     if let Op::Member(MemberOp::Alarm(change)) = op {
-        // It could be about members only.
+        // Earlier builds accepted alarms only for existing members.
         return caller.identity == Identity::Internal || state.member(change.id).is_some();
     }
-    // A range without keys was nobody's but an administrator's.
+    // Earlier builds allowed an empty range only for administrators.
     !names_no_key(op) || state.is_unrestricted(caller)
 }
 

@@ -1,32 +1,32 @@
-//! What members say of their versions when they connect: in gRPC's metadata, which builds that know nothing of it pass over.
+//! Version exchange between connecting members. Versions travel in gRPC metadata, which older builds ignore.
 
 use super::is_earlier_build;
 use crate::state::Version;
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// The version of whoever sends the message.
+/// Metadata key for the sender's version.
 const OWN: &str = "gatehouse-version";
 
-/// The version of the cluster, where it is too high for the other one.
+/// Metadata key for the cluster version, set in the error returned to a member that is too old.
 const CLUSTERS: &str = "gatehouse-cluster-version";
 
-/// Says that a member of this version speaks.
+/// Adds the sender's `version` to `metadata`.
 pub(in crate::node) fn introduce(version: Version, metadata: &mut MetadataMap) {
     if !is_earlier_build(version) {
         put(OWN, version, metadata);
     }
 }
 
-/// The version of whoever sent this; the oldest if it says none.
+/// Returns the sender's version from `metadata`, or the oldest version if it is absent.
 pub(in crate::node) fn version_of(metadata: &MetadataMap) -> Version {
     get(OWN, metadata).unwrap_or(Version::OLDEST)
 }
 
-/// Lets in only whoever understands what the log may hold.
+/// Checks that a peer with version `other` is not older than the `cluster` version.
 ///
 /// # Errors
-/// What an older member is told.
+/// Returns the status to send to an older peer. It names both versions and carries the cluster version in its metadata.
 pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Status> {
     if other >= cluster {
         return Ok(());
@@ -38,7 +38,7 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
     Err(refusal)
 }
 
-/// The cluster's version, if `refusal` says that it is too high for a member of version `own`.
+/// Returns the cluster version if `refusal` rejects a member of version `own` as too old.
 pub(in crate::node) fn too_high(own: Version, refusal: &Status) -> Option<Version> {
     let cluster = get(CLUSTERS, refusal.metadata())?;
     (!is_earlier_build(own)).then_some(cluster)

@@ -1,4 +1,4 @@
-//! Raises the cluster's version, at whoever leads, as soon as every member understands a higher one.
+//! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
 use crate::node::proposal::errand::{Errand, Errands, Fate};
@@ -6,9 +6,9 @@ use crate::node::proposal::{Proposal, RequestIds};
 use crate::state::{Op, State, Version};
 use std::sync::Arc;
 
-/// Watches over the cluster's version.
+/// Proposes a higher cluster version once all members support it.
 pub(in crate::node) struct VersionKeeper {
-    /// This member's.
+    /// This member's version.
     own: Version,
     errands: Errands,
     leads: Option<u64>,
@@ -29,7 +29,7 @@ impl VersionKeeper {
         }
     }
 
-    /// This member leads in `term`, or does not lead.
+    /// Records the term in which this member is the leader, or `None` if it is not.
     pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
         if term != self.leads {
             self.leads = term;
@@ -37,7 +37,8 @@ impl VersionKeeper {
         }
     }
 
-    /// What is to be proposed now. `others` is the lowest version of the other members, once all have said theirs.
+    /// Returns a proposal to raise the cluster version, if one is due. `others` returns the lowest version of the other
+    /// members once all have reported theirs.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

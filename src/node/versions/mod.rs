@@ -1,5 +1,6 @@
-//! Members of different age in one cluster. Each says its version wherever it connects ([`handshake`]), whoever leads puts the lowest
-//! of all into the log ([`keeper`]), and what needs a higher one waits for that. Members that are older than the cluster are refused.
+//! Support for members with different versions in one cluster. Each member sends its version when it connects
+//! ([`handshake`]), and the leader writes the lowest one to the log as the cluster version ([`keeper`]). Entries that
+//! need a higher version must wait for it. Members older than the cluster version are rejected.
 
 mod alike;
 pub(in crate::node) mod handshake;
@@ -11,10 +12,11 @@ use crate::wire::entry::{self, EntryError};
 use crate::wire::since;
 use bytes::Bytes;
 
-/// The version that a cluster must have before `entry`, which says `command`, may enter its log.
+/// Returns the cluster version required before `entry`, the encoding of `command`, may be appended to the log.
 pub(in crate::node) fn needed(state: &State, command: &Command, entry: &Bytes) -> Version {
     if state.version() >= Version::CURRENT {
-        // It never falls, and whoever leads may not have heard of it yet.
+        // No check is needed, because the cluster version never decreases. A check could even fail on a leader that has
+        // not applied the new version yet.
         return Version::OLDEST;
     }
     match alike::is_decided_alike(state, &command.caller, &command.op) {
@@ -23,7 +25,8 @@ pub(in crate::node) fn needed(state: &State, command: &Command, entry: &Bytes) -
     }
 }
 
-/// The same for an entry of the cluster's own, which all members decide alike.
+/// Returns the cluster version required for an internal `entry`. All versions that can decode such an entry apply it
+/// identically.
 pub(in crate::node) fn needed_by_own(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
@@ -31,21 +34,22 @@ pub(in crate::node) fn needed_by_own(state: &State, entry: &Bytes) -> Version {
     }
 }
 
-/// Whether something that needs this version must not enter the log of a cluster in `state`.
+/// Whether an entry that requires version `needed` must be rejected because the cluster version in `state` is lower.
 pub(in crate::node) fn is_early(needed: Version, state: &State) -> bool {
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
-/// Whether a member of this version is one of an earlier build, which simulations have: it says nothing of versions, and understands
-/// no more than that build did. A newer one that merely stands for an old version understands everything.
+/// Whether a member with this version emulates an earlier build, which happens only in simulations. Such a member sends
+/// no version and decodes only what that build could. A real member that advertises an old version still decodes
+/// everything.
 fn is_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }
 
-/// Lets a simulated member of an earlier build read no more than that build did.
+/// Makes a simulated member of an earlier build reject commands that this build could not decode.
 ///
 /// # Errors
-/// What it said of a newer entry.
+/// Returns the error that the earlier build returned for an unknown entry.
 pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,

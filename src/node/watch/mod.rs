@@ -1,9 +1,9 @@
-//! Open watches, and what each has not been told yet. The event loop announces what entries did, in their order, right
-//! before the view with it is published; streams fetch it at their own pace. Nobody waits for a slow one: what is too much
-//! to be kept for it, it reads from the store again.
+//! Open watches and their undelivered events. The event loop queues the changes of each entry, in order, just before it
+//! publishes the view that contains them. Streams fetch the changes at their own pace. A slow watch never blocks the
+//! loop: if its queue overflows, it reads the missed changes from the store.
 //!
-//! Each auth change re-checks every watch where it stands among the changes of keys, so that nothing that came later is
-//! delivered to somebody who may not see it any more.
+//! Each auth change rechecks every watch at the change's position among the key changes, so that no later event reaches
+//! a caller who has lost the permission.
 
 mod queue;
 
@@ -20,40 +20,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// What one entry did that a watcher may have to know.
+/// Effects of one applied entry that are relevant to watches.
 pub(super) struct Happened {
-    /// What it wrote.
+    /// The entry's writes.
     pub(super) writes: Vec<Write>,
-    /// The state after it, if it changed something about auth.
+    /// The state after the entry, if the entry changed auth.
     pub(super) auth: Option<State>,
 }
 
-/// How many watches there are, and what they have not been told.
+/// Counts of open watches and undelivered events, for metrics.
 pub(crate) struct Census {
     pub(crate) streams: usize,
     pub(crate) watches: usize,
-    /// Those that read the store, since too much has happened to be kept for them.
+    /// Number of watches that have fallen behind and read from the store.
     pub(crate) slow: usize,
-    /// Changes that are kept for watches.
+    /// Number of changes queued for all watches.
     pub(crate) pending: usize,
 }
 
-/// Every open watch of a member.
+/// All open watches of a member.
 pub struct Watches {
-    /// Whether auth changes end watches (`--watch-auth`).
+    /// Whether auth changes cancel watches that lose their permission (`--watch-auth`).
     rechecks: bool,
     open: Mutex<Open>,
 }
 
 struct Open {
-    /// Everything up to here has been announced.
+    /// Newest view whose changes have all been queued.
     view: Arc<View>,
-    /// Numbers of streams and watches, none used twice.
+    /// Next id for a stream or a watch. Ids are never reused.
     next: u64,
     watches: BTreeMap<u64, Watch>,
-    /// Watches of a single key, by key.
+    /// Ids of single-key watches, by key.
     of_key: BTreeMap<Bytes, BTreeSet<u64>>,
-    /// Watches of a range.
+    /// Ids of range watches.
     of_range: BTreeSet<u64>,
     streams: BTreeMap<u64, Stream>,
 }
@@ -67,11 +67,11 @@ struct Watch {
 
 struct Stream {
     signals: Arc<Signals>,
-    /// Its open watches.
+    /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
-    /// Those that have news.
+    /// Ids of the stream's watches that have an update to fetch.
     news: BTreeSet<u64>,
-    /// Wakes at each auth change, too.
+    /// Whether every auth change also wakes the stream.
     hears_of_auth: bool,
 }
 
@@ -98,8 +98,9 @@ impl Watches {
         }
     }
 
-    /// Tells watches what entries did, up to `view`, and publishes that for readers under the same lock, so that neither is ever
-    /// behind what a client has seen of the other. `installed`: the state has jumped to that of a snapshot first.
+    /// Queues the entries' changes for the watches and publishes `view` to readers. Both happen under one lock, so that
+    /// a client never sees reads ahead of watches or the reverse. `installed` means that a snapshot replaced the state
+    /// first.
     pub(super) fn announce(
         &self,
         happened: Vec<Happened>,
@@ -131,11 +132,11 @@ impl Watches {
         let before = std::mem::replace(&mut open.view, Arc::clone(&view));
         published.set(view);
         drop(open);
-        // Outside of the lock: the last to hold a view frees what it kept.
+        // Drop the old view outside the lock, because the last holder of a view frees its data.
         drop(before);
     }
 
-    /// A stream without watches, closed when it is dropped.
+    /// Creates a watch stream without watches. Dropping the stream closes all its watches.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
         let signals = Arc::<Signals>::default();
         let mut open = self.open();
@@ -155,7 +156,7 @@ impl Watches {
         }
     }
 
-    /// Counts what there is now.
+    /// Returns the current counts of streams, watches and queued changes.
     pub(crate) fn census(&self) -> Census {
         let open = self.open();
         let queues = || open.watches.values().map(|watch| &watch.queue);
@@ -168,7 +169,7 @@ impl Watches {
     }
 
     fn open(&self) -> MutexGuard<'_, Open> {
-        // Nothing in there panics half-way but a lack of memory.
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -195,7 +196,7 @@ impl Open {
         }
     }
 
-    /// Ends the watches whose callers may not have them in `state`; they get nothing that came after `revision`.
+    /// Cancels the watches whose callers lack permission in `state`. They receive no events after `revision`.
     fn recheck(&mut self, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
@@ -216,7 +217,8 @@ impl Open {
         }
     }
 
-    /// Nobody has seen what lies between the last view and the snapshot's state: watches read it from the store.
+    /// Handles a snapshot install. The changes between the last view and the snapshot were never queued, so watches
+    /// must read them from the store.
     fn jump(&mut self, state: &State, rechecks: bool) {
         let seen = self.view.state.meta().kv_revision;
         self.tell_of_auth();
@@ -266,7 +268,7 @@ fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
     }
 }
 
-/// The watches of one client's stream.
+/// The watches of one client stream.
 pub struct WatchStream {
     watches: Arc<Watches>,
     number: u64,
@@ -274,8 +276,8 @@ pub struct WatchStream {
 }
 
 impl WatchStream {
-    /// Opens a watch from `start` on (0: what comes next), decided on everything that has been announced. Gives the view
-    /// of that moment, and the watch's number or the decision's refusal.
+    /// Opens a watch from revision `start`, or from the next change if `start` is 0. The permission is checked on the
+    /// newest view whose changes have been queued. Returns that view, and the watch's id or the permission error.
     pub fn open(
         &self,
         caller: Caller,
@@ -314,30 +316,31 @@ impl WatchStream {
         (view, Ok(number))
     }
 
-    /// From here on [`WatchStream::wait`] also ends when something about auth has changed.
+    /// Makes [`WatchStream::wait`] also return after every auth change.
     pub fn hear_of_auth(&self) {
         if let Some(stream) = self.watches.open().streams.get_mut(&self.number) {
             stream.hears_of_auth = true;
         }
     }
 
-    /// Whether the member has skipped auth changes by installing a snapshot. A watch may have lost its permission and got it back
-    /// meanwhile, so none may deliver anything more. Must be asked after events have been fetched, and before they are sent.
+    /// Whether the member has skipped auth changes by installing a snapshot. A watch may have lost and regained its
+    /// permission in between, so no watch of the stream may deliver further events. Check this after fetching events
+    /// and before sending them.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {
         self.signals.missed_auth_changes.load(Ordering::Acquire)
     }
 
-    /// Ends a watch; the number may be unknown.
+    /// Closes a watch. An unknown id is ignored.
     pub fn close(&self, watch: u64) {
         self.watches.open().close(watch);
     }
 
-    /// Waits until there may be news.
+    /// Waits until a watch of this stream may have an update.
     pub async fn wait(&self) {
         self.signals.wake.notified().await;
     }
 
-    /// What one of the watches has not been told yet.
+    /// Removes and returns the pending update of one watch, with the watch's id.
     pub fn news(&self) -> Option<(u64, News)> {
         let mut open = self.watches.open();
         let stream = open.streams.get_mut(&self.number)?;
@@ -347,10 +350,10 @@ impl WatchStream {
         Some((number, watch.queue.take(view)))
     }
 
-    /// The watch has been told everything before `revision` from the store, and now gets what comes next.
+    /// Switches a lagging watch back to queued events after it has read everything before `revision` from the store.
     ///
     /// # Errors
-    /// There is more to read already: in this view.
+    /// Returns the newest view if it already contains `revision`. The watch must then continue reading from that view.
     pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<View>> {
         let mut open = self.watches.open();
         let view = Arc::clone(&open.view);
@@ -363,14 +366,14 @@ impl WatchStream {
         Ok(())
     }
 
-    /// The revision up to which everything has been announced, if these watches have been told all of it.
+    /// Returns the revision for a progress notification, or `None` if a watch of this stream has an unfetched update.
     pub fn progress(&self) -> Option<i64> {
         let open = self.watches.open();
         let has_news = !open.streams.get(&self.number)?.news.is_empty();
         (!has_news).then(|| open.view.state.meta().kv_revision)
     }
 
-    /// The newest view of which everything has been announced.
+    /// Returns the newest view whose changes have all been queued for watches.
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.watches.open().view)
     }

@@ -1,25 +1,28 @@
-//! What one watch has not been told yet: some changes, then perhaps a point from which on it has to read the store.
+//! The undelivered events of one watch: some queued changes, possibly followed by a revision from which the watch must
+//! read the store.
 
 use crate::node::View;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use std::sync::Arc;
 
-/// Changes kept for a watch that does not fetch them. Simulated runs write little, and must reach the limit too.
+/// Maximum number of changes queued for one watch. It is small in simulations, so that their few writes reach the limit
+/// too.
 const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
-/// Their keys and values, bytes.
+/// Maximum total size of the keys and values queued for one watch, in bytes.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What a watch is told.
+/// Pending update of one watch: its queued changes, and whether it has fallen behind or been cancelled.
 pub struct News {
-    /// Changes in their order.
+    /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
-    /// From this revision on the store has to be read, until [`super::WatchStream::caught_up`].
+    /// Revision from which the watch must read the store, until it calls [`super::WatchStream::caught_up`]; `None` if
+    /// it has not fallen behind.
     pub behind: Option<i64>,
-    /// Nothing after this revision may be delivered, and why.
+    /// Last revision that may be delivered and the reason for the cancellation, if the watch has been cancelled.
     pub ended: Option<(i64, ApplyError)>,
-    /// The newest view of which everything has been announced.
+    /// Newest view whose changes have all been queued for watches.
     pub view: Arc<View>,
 }
 
@@ -27,22 +30,23 @@ pub struct News {
 pub(super) struct Queue {
     changes: Vec<(KvRevision, KvRecord)>,
     bytes: usize,
-    /// Changes before this revision are not wanted.
+    /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
-    /// From this revision on, the store has to be read.
+    /// Revision from which the watch must read the store, until the stream fetches this update.
     behind: Option<i64>,
-    /// Whether whoever fetches has been told so.
+    /// Whether the stream has fetched `behind` and is reading from the store.
     reads: bool,
     ended: Option<(i64, ApplyError)>,
 }
 
 impl Queue {
-    /// Leaves out what comes before `revision`.
+    /// Skips all changes before `revision`.
     pub(super) fn not_before(&mut self, revision: i64) {
         self.from = revision;
     }
 
-    /// Takes a change; true if that is news.
+    /// Queues a change, or falls behind if the queue is full. Returns true if the stream has an update to fetch as a
+    /// result.
     pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
         if self.ended.is_some() || self.behind.is_some() || self.reads || at.main < self.from {
             return false;
@@ -61,20 +65,20 @@ impl Queue {
         true
     }
 
-    /// From `revision` on the store has to be read, but for what is not wanted.
+    /// Makes the watch read from the store, starting at `revision` or at its start revision if that is later.
     pub(super) fn fall_behind(&mut self, revision: i64) {
         let revision = match planted(Bug::WatchGoesBack) && self.changes.is_empty() {
             true => revision,
             false => revision.max(self.from),
         };
         if self.behind.is_none() && !self.reads {
-            // A revision is told as a whole.
+            // The changes of one revision must be delivered together.
             self.changes.retain(|(at, _)| at.main < revision);
             self.behind = Some(revision);
         }
     }
 
-    /// The watch ends: nothing after `revision` is delivered. True if it has not ended before.
+    /// Cancels the watch, so that nothing after `revision` is delivered. Returns false if it was already cancelled.
     pub(super) fn end(&mut self, revision: i64, reason: ApplyError) -> bool {
         let first = self.ended.is_none();
         if first {
@@ -87,12 +91,12 @@ impl Queue {
         self.ended.is_some()
     }
 
-    /// Changes that are kept.
+    /// Returns the number of queued changes.
     pub(super) fn len(&self) -> usize {
         self.changes.len()
     }
 
-    /// Whether the store has to be read, or is being read.
+    /// Whether the watch must read from the store, or is doing so.
     pub(super) fn is_behind(&self) -> bool {
         self.behind.is_some() || self.reads
     }
@@ -109,7 +113,7 @@ impl Queue {
         }
     }
 
-    /// Everything has been read from the store.
+    /// Resumes queueing after the watch has read all missed changes from the store.
     pub(super) fn go_on(&mut self) {
         self.reads = false;
     }

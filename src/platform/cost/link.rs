@@ -1,5 +1,5 @@
-//! A simulated link of limited bandwidth. Its connections take turns, one packet each, as TCP connections share a bottleneck.
-//! Within a connection everything waits behind what was written earlier, pings included.
+//! A simulated link with limited bandwidth. Its connections take turns, one packet each, as TCP connections do at a
+//! bottleneck. Within one connection all data, including pings, queues behind earlier writes.
 
 use crate::platform::Sleep;
 use bytes::{Buf as _, Bytes};
@@ -11,16 +11,16 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Number of full packets that a link carries in a second. More would cost simulation speed.
+/// Number of full packets that a link carries per second. A higher rate would slow the simulation down.
 const PACKETS_PER_SECOND: u64 = 50;
 
-/// Largest packet, bytes.
+/// Maximum packet size in bytes.
 const PACKET_BYTES_MAX: usize = 16 << 10;
 
 /// Shortest sleep of the simulated runtime. A shorter delay is added to that of the next packet.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-/// One direction between two hosts; clones share the bandwidth.
+/// One direction of the link between two hosts. Clones share the bandwidth.
 #[derive(Clone)]
 pub(super) struct Link {
     bytes_per_second: u64,
@@ -41,7 +41,7 @@ impl Link {
         bytes.unwrap_or(usize::MAX).min(PACKET_BYTES_MAX)
     }
 
-    /// Queues a packet, and returns the time until it has arrived.
+    /// Queues a packet of `bytes` bytes and returns the time until it arrives.
     fn transmit(&self, bytes: usize) -> Duration {
         let now = Instant::now();
         let busy_until = self.busy_until.lock();
@@ -53,12 +53,12 @@ impl Link {
     }
 }
 
-/// A stream whose incoming bytes pass a [`Link`], if it has one.
+/// A stream whose incoming bytes are rate-limited by a [`Link`], if it has one.
 pub(crate) struct Throttled<S> {
     stream: S,
     link: Option<Link>,
     packet: Bytes,
-    /// Ends when `packet` has arrived.
+    /// Timer that fires when `packet` arrives.
     arrival: Option<Sleep>,
 }
 

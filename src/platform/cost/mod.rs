@@ -1,5 +1,5 @@
-//! Virtual time for work that is free in a simulation unless a plan says otherwise: TCP handshakes, bytes on a link and rows that
-//! a member touches. In a real build the work takes its own time, and everything here compiles to nothing.
+//! Charges virtual time for work that is free in a simulation unless the plan sets a cost: TCP handshakes, bytes on a
+//! link, and rows that a member processes. In the real build this module compiles to nothing.
 
 #[cfg(simulated)]
 mod link;
@@ -44,20 +44,21 @@ mod simulated {
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
     }
 
-    /// Limits the link from one host to another, for connections that the simulation on this thread opens from now on.
+    /// Limits the bandwidth from one host to another. The limit applies to connections that the simulation on this
+    /// thread opens afterwards.
     ///
     /// # Panics
-    /// If `bytes_per_second` is 0.
+    /// Panics if `bytes_per_second` is 0.
     pub fn limit_bandwidth(from: IpAddr, to: IpAddr, bytes_per_second: u64) {
         LINKS.with_borrow_mut(|links| links.insert((from, to), Link::new(bytes_per_second)));
     }
 
-    /// Sets the duration of every TCP handshake, which the simulated network completes at once.
+    /// Sets the duration of every TCP handshake. By default, the simulated network completes a handshake immediately.
     pub fn set_connect_time(time: Duration) {
         CONNECT_TIME.set(time);
     }
 
-    /// Waits for as long as a TCP handshake takes.
+    /// Sleeps for the configured duration of a TCP handshake.
     pub(crate) async fn charge_connect() {
         let time = CONNECT_TIME.get();
         if !time.is_zero() {
@@ -65,7 +66,7 @@ mod simulated {
         }
     }
 
-    /// Sets the CPU time for one row, for the members with the ids 1, 2 and so on. Higher ids wrap around.
+    /// Sets the CPU time per row for the members with ids 1, 2 and so on. Higher ids wrap around.
     pub fn set_row_costs(costs: Vec<Duration>) {
         ROW_COSTS.set(costs);
     }
@@ -78,7 +79,7 @@ mod simulated {
         Throttled::new(stream, link)
     }
 
-    /// Blocks the calling task for as long as a member needs for `rows`.
+    /// Sleeps for the CPU time that the member needs to process `rows` rows.
     pub(crate) async fn charge_rows(member_id: u64, rows: usize) {
         let per_row = ROW_COSTS.with_borrow(|costs| {
             let position = member_id.wrapping_sub(1).checked_rem(costs.len() as u64)?;

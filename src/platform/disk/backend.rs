@@ -1,10 +1,10 @@
-//! The one type redb sees, whatever the bytes lie on.
+//! The single backend type that redb sees, for both real files and simulated disks.
 
 use redb::{BackendError, StorageBackend};
 use std::io;
 use std::ops::Bound;
 
-/// An open disk. Dropping it releases the lock on the file.
+/// An open file on a real or simulated disk. Dropping it releases the file lock.
 #[derive(Debug)]
 pub struct Backend(Box<dyn StorageBackend>);
 

@@ -1,12 +1,12 @@
-//! The writes between two syncs.
+//! The writes to a simulated file between two syncs.
 
 use crate::platform::seeded::Seeded;
 
-/// What a disk writes whole or not at all, bytes.
+/// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
 
-/// Operations in the order they were made. Their bytes lie in one buffer, so that a batch that is used again costs no
-/// allocation: a small commit makes seven writes of 25 kB together.
+/// The operations on a file between two syncs, in order. Their data shares one buffer, so a reused batch does not
+/// allocate. A small commit makes seven writes of 25 kB in total.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     operations: Vec<Operation>,
@@ -15,7 +15,7 @@ pub(super) struct Batch {
 
 #[derive(Clone, Copy, Debug)]
 enum Operation {
-    /// `len` bytes from `start` in the batch's buffer go to `offset` on the disk.
+    /// Writes `len` bytes, taken from `start` in the batch's buffer, at `offset` in the file.
     Write {
         offset: usize,
         start: usize,
@@ -43,7 +43,7 @@ impl Batch {
         self.operations.is_empty()
     }
 
-    /// Empties it, keeping its memory.
+    /// Empties the batch but keeps its allocations.
     pub(super) fn clear(&mut self) {
         self.operations.clear();
         self.bytes.clear();
@@ -60,7 +60,8 @@ impl Batch {
         }
     }
 
-    /// What a power cut in the middle leaves: each operation lost, done, or done in some of its sectors.
+    /// Returns the part of the batch that survives a power cut. Each operation is randomly lost, complete, or applied
+    /// to some of its sectors only.
     pub(super) fn torn(&self, chance: &mut Seeded) -> Batch {
         let mut torn = Batch::default();
         for operation in &self.operations {
@@ -90,7 +91,7 @@ impl Batch {
     }
 }
 
-/// What of `data`, which goes to `offset`, lies in each sector, and where.
+/// Splits a write of `data` at `offset` at the sector boundaries. Returns each piece with its offset.
 fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     let mut sectors = Vec::new();
     while !data.is_empty() {
@@ -101,7 +102,7 @@ fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     sectors
 }
 
-/// Writes into `disk`, which grows as a file does.
+/// Writes `data` at `offset`, extending `disk` with zeros if necessary, as a file would be.
 pub(super) fn write(disk: &mut Vec<u8>, offset: usize, data: &[u8]) {
     let end = offset + data.len();
     if disk.len() < end {

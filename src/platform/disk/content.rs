@@ -6,11 +6,11 @@ use crate::platform::seeded::Seeded;
 
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// What reads see.
+    /// The bytes that reads return.
     pub(super) view: Vec<u8>,
-    /// What a power cut leaves.
+    /// The bytes that survive a power cut.
     pub(super) durable: Vec<u8>,
-    /// Written since the last sync.
+    /// The operations since the last sync.
     pub(super) open: Batch,
     pub(super) space: Space,
 }
@@ -27,7 +27,8 @@ impl Content {
         self.open.set_len(len);
     }
 
-    /// Changes a byte of the `nth` block in use, durable or not. `false` if that lies behind the end of what is durable.
+    /// Corrupts one byte of the `nth` allocated block, in both the durable and the visible bytes. Returns `false` if
+    /// the block is beyond the end of the durable bytes.
     pub(super) fn rot(&mut self, nth: usize, chance: &mut Seeded) -> bool {
         let start = self.space.start_of(nth);
         let len = self.durable.len().saturating_sub(start).min(BLOCK);
@@ -35,7 +36,7 @@ impl Content {
             return false;
         }
         let within = usize::try_from(chance.below(len as u64)).expect("less than a block");
-        // Never 0, or nothing would change.
+        // The mask is never 0, so the byte always changes.
         let bits = u8::try_from(chance.below(255) + 1).expect("1 to 255");
         self.durable[start + within] ^= bits;
         if let Some(byte) = self.view.get_mut(start + within) {

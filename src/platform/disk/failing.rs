@@ -1,20 +1,20 @@
-//! Errors that a simulated disk gives instead of doing what it is asked.
+//! I/O error injection for the simulated disk.
 
 use std::io;
 
-/// What Linux calls a device that failed (`EIO`).
+/// Linux error number for a device failure.
 const EIO: i32 = 5;
 
-/// An operation that can be made to fail.
+/// A kind of disk operation that the simulated disk can be set to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskOperation {
-    /// Writes, and changes of the length.
+    /// Writes and changes of the file length.
     Write,
-    /// Syncs.
+    /// Syncs of a file.
     Sync,
 }
 
-/// How many more operations fail; `u64::MAX` are all of them.
+/// Number of upcoming writes and syncs that fail. `u64::MAX` means that all of them fail.
 #[derive(Debug, Default)]
 pub(super) struct Failing {
     writes: u64,
@@ -22,12 +22,12 @@ pub(super) struct Failing {
 }
 
 impl Failing {
-    /// Lets so many more operations fail, all of them with `None`.
+    /// Makes the next `times` operations of this kind fail, or all of them if `times` is `None`.
     pub(super) fn set(&mut self, operation: DiskOperation, times: Option<u64>) {
         *self.left(operation) = times.unwrap_or(u64::MAX);
     }
 
-    /// Whether this operation fails.
+    /// Returns whether the next operation of this kind fails, and counts it if so.
     pub(super) fn strikes(&mut self, operation: DiskOperation) -> bool {
         let left = self.left(operation);
         let strikes = *left > 0;

@@ -1,4 +1,4 @@
-//! The real disk: one file, one process.
+//! Files on a real disk. Each file is locked by one process.
 
 use redb::StorageBackend as _;
 use redb::backends::FileBackend;
@@ -6,36 +6,38 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What to do about a member whose data is gone or damaged. Started anew as the one it was, it would have forgotten its votes,
-/// and what it has acknowledged.
+/// Advice for the operator of a member whose data is lost or damaged, for use in error messages. Restarting the member
+/// with its old identity is unsafe, because it would have lost its votes and the entries that it acknowledged.
 pub const REPLACE: &str = "remove the member from its cluster, add it anew, and start it with an empty data directory and \
                            --initial-cluster-state existing";
 
-/// How much of a file is looked at to see whether it is blank: redb's magic number and more.
+/// Number of leading bytes that are checked to detect a blank file. They include redb's magic number.
 const BEGINNING_BYTES: usize = 64;
 
-/// Opens the file. One that is not there yet is made under another name, with its missing directories, and gets its own
-/// name from [`keep`]: so a file of that name that holds nothing has been damaged, and is refused instead of being taken
-/// for a new one. None but the owner may read what is made, as it holds password hashes.
+/// Opens the database file.
+///
+/// A missing file is created under a temporary name, along with any missing directories, and [`keep`] renames it later.
+/// A blank file under the final name is therefore damaged, and is rejected instead of being treated as new. Only the
+/// owner can read a created file, because it holds password hashes.
 pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
     named(path, || {
         if path.try_exists()? {
             let backend = open_locked(path)?;
             refuse_blank(&backend)?;
-            // Left by a member that was building its database anew.
+            // Remove the file that an interrupted defragmentation may have left.
             remove(&unfinished(path))?;
             return Ok(backend);
         }
         let unfinished = unfinished(path);
         private_directory().create(directory(path))?;
         let backend = open_locked(&unfinished)?;
-        // Left by a start that was cut short; nothing in it was ever acknowledged.
+        // Discard the contents left by an interrupted first start. None of it was ever acknowledged.
         backend.set_len(0)?;
         Ok(backend)
     })
 }
 
-/// Opens a file beside the one that [`open`] opened, or makes it.
+/// Opens or creates an auxiliary file next to the database file.
 pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
     named(path, || {
         let is_new = !path.try_exists()?;
@@ -47,7 +49,8 @@ pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Gives a file that [`open`] made its name, now that the database in it is complete; does nothing to one that has it.
+/// Renames a file created by [`open`] to its final name, once the database in it is complete. Does nothing if the final
+/// name exists.
 pub(super) fn keep(path: &Path) -> io::Result<()> {
     if named(path, || path.try_exists())? {
         return Ok(());
@@ -55,7 +58,7 @@ pub(super) fn keep(path: &Path) -> io::Result<()> {
     replace(path)
 }
 
-/// Opens an empty file that can get the name of the one that [`open`] opened, by [`replace`].
+/// Opens an empty temporary file that [`replace`] can rename to the database file.
 pub(super) fn open_second(path: &Path) -> io::Result<FileBackend> {
     let unfinished = unfinished(path);
     named(&unfinished, || {
@@ -65,16 +68,16 @@ pub(super) fn open_second(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Gives the unfinished file its name, be there another of that name or not.
+/// Renames the temporary file to `path`, replacing any existing file.
 pub(super) fn replace(path: &Path) -> io::Result<()> {
     named(path, || {
         std::fs::rename(unfinished(path), path)?;
-        // The file's name must survive a power cut, not only its bytes.
+        // Sync the directory, so that the rename also survives a power cut.
         File::open(directory(path))?.sync_all()
     })
 }
 
-/// Removes the unfinished file, if there is one.
+/// Removes the temporary file, if it exists.
 pub(super) fn discard(path: &Path) -> io::Result<()> {
     let unfinished = unfinished(path);
     named(&unfinished, || remove(&unfinished))
@@ -105,7 +108,7 @@ fn unfinished(path: &Path) -> PathBuf {
 
 fn open_locked(path: &Path) -> io::Result<FileBackend> {
     let file = private_file().open(path)?;
-    // redb locks the file as well, but only once it reads it, and it does not name it.
+    // redb also locks the file, but only when it first reads it, and its error does not name the file.
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => {
             io::Error::new(io::ErrorKind::ResourceBusy, "in use by another process")

@@ -1,4 +1,4 @@
-//! Where the store's bytes live: a file, or a simulated disk.
+//! The disk that holds a member's store: real files or a simulated disk.
 
 mod backend;
 #[cfg(simulated)]
@@ -40,16 +40,16 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// The register's file has the database's name with this extension.
+/// File extension of the register. The file stem is the same as the database's.
 const REGISTER_EXTENSION: &str = "commits";
 
-/// That of the journal has this one.
+/// File extension of the write-ahead log (journal).
 const JOURNAL_EXTENSION: &str = "journal";
 
-/// And that of large values this one.
+/// File extension of the blob file, which holds large values.
 const BLOBS_EXTENSION: &str = "blobs";
 
-/// One member's disk; clones share it.
+/// The disk of one member. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct Disk(Medium);
 
@@ -71,23 +71,26 @@ impl fmt::Display for Disk {
 }
 
 impl Disk {
-    /// The database file at `path`, made with its missing directories when first opened.
+    /// Creates a disk whose database is the file at `path`. The file and any missing directories are created on first
+    /// open.
     pub fn file(path: PathBuf) -> Disk {
         Disk(Medium::File(path))
     }
 
-    /// A simulated disk.
+    /// Creates a disk backed by a [`SimDisk`].
     #[cfg(simulated)]
     pub fn simulated(disk: SimDisk) -> Disk {
         Disk(Medium::Simulated(disk))
     }
 
-    /// Opens it for redb: `Database::builder().create_with_backend(disk.backend()?)`. What a power cut left of a database
-    /// in the making is emptied, so that the member can start; redb alone would refuse it for ever.
+    /// Opens the database file for redb: `Database::builder().create_with_backend(disk.backend()?)`.
+    ///
+    /// If a power cut interrupted the creation of the database, the file is emptied so that the member can start. redb
+    /// itself would reject such a file forever.
     ///
     /// # Errors
-    /// Name the file. Of kind `ResourceBusy` when another process has it open, `InvalidData` when it was complete once
-    /// ([`Disk::keep`]) and is blank now.
+    /// The error names the file. Its kind is `ResourceBusy` if another process has the file open, and `InvalidData` if
+    /// the file is blank although it was once complete ([`Disk::keep`]).
     pub fn backend(&self) -> io::Result<Backend> {
         match &self.0 {
             Medium::File(path) => Ok(Backend::new(file::open(path)?)),
@@ -100,11 +103,11 @@ impl Disk {
         }
     }
 
-    /// The journal beside the database: a file that is appended to and synced between two syncs of the database. To be
-    /// called once the database is open, since only that excludes other processes.
+    /// Opens the journal, a file next to the database that is appended to and synced between syncs of the database.
+    /// Open the database first, because its lock excludes other processes.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn journal(&self) -> io::Result<Backend> {
         match &self.0 {
             Medium::File(path) => {
@@ -116,10 +119,10 @@ impl Disk {
         }
     }
 
-    /// The file of large values beside the database. To be called once the database is open.
+    /// Opens the blob file, which holds large values next to the database. Open the database first.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn blobs(&self) -> io::Result<Backend> {
         match &self.0 {
             Medium::File(path) => {
@@ -131,11 +134,11 @@ impl Disk {
         }
     }
 
-    /// A second file beside the database, empty, in which that can be built anew: [`Disk::replace`] puts it in its place,
-    /// [`Disk::discard`] removes it, and so does the next start.
+    /// Opens an empty replacement file into which the database can be defragmented. [`Disk::replace`] makes it the
+    /// database. [`Disk::discard`] removes it, as does the next start.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn second(&self) -> io::Result<Backend> {
         match &self.0 {
             Medium::File(path) => Ok(Backend::new(file::open_second(path)?)),
@@ -144,11 +147,12 @@ impl Disk {
         }
     }
 
-    /// Puts the second file, which has been synced, in the place of the database: at once or not at all, and for good once a
-    /// barrier has been awaited. Whoever has the old file open can still read it.
+    /// Atomically replaces the database with the replacement file, which must have been synced. The change is durable
+    /// after the next [`Disk::barrier`]. Open handles can still read the old file.
     ///
     /// # Errors
-    /// Name the file; which of the two is the database is then for the next start to find out.
+    /// Returns an I/O error that names the file. Which of the two files is the database is then unknown until the next
+    /// start.
     pub fn replace(&self) -> io::Result<()> {
         match &self.0 {
             Medium::File(path) => file::replace(path),
@@ -157,20 +161,21 @@ impl Disk {
         }
     }
 
-    /// Removes the second file.
+    /// Removes the replacement file.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn discard(&self) -> io::Result<()> {
         match &self.0 {
             Medium::File(path) => file::discard(path),
-            // Gone with its last handle.
+            // An unnamed simulated file is freed when its last handle is closed.
             #[cfg(simulated)]
             Medium::Simulated(_) => Ok(()),
         }
     }
 
-    /// The register beside the database. To be called once the database is open, since only that excludes other processes.
+    /// Returns the [`Register`] next to the database. Open the database first, because its lock excludes other
+    /// processes.
     pub fn register(&self) -> Register {
         Register(match &self.0 {
             Medium::File(path) => {
@@ -184,20 +189,20 @@ impl Disk {
         })
     }
 
-    /// A number that tells a new store from all others.
+    /// Generates a random id that distinguishes a new store from all others.
     pub fn draw_id(&self) -> u64 {
         match &self.0 {
             Medium::File(_) => random_u64(),
-            // From the disk's own seed: a member's random numbers stay as they are.
+            // Use the disk's own seed, so that the member's random sequence is not affected.
             #[cfg(simulated)]
             Medium::Simulated(disk) => disk.draw_id(),
         }
     }
 
-    /// Says that the database on it has been created completely: from now on a blank disk is a damaged one.
+    /// Records that the database has been created completely. From then on, a blank database file counts as damaged.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn keep(&self) -> io::Result<()> {
         match &self.0 {
             Medium::File(path) => file::keep(path),
@@ -206,13 +211,14 @@ impl Disk {
         }
     }
 
-    /// Resolves when everything synced before the call survives a power cut. Nothing may be acknowledged before it.
+    /// Waits until everything that was synced before the call is durable. Nothing may be acknowledged before this
+    /// resolves.
     ///
-    /// A real sync has waited already, so this is free. A simulated sync cannot wait, since redb calls it from plain code:
-    /// the time it takes, and the chance to lose it, are here.
+    /// On a real disk it returns immediately, because the sync has already blocked. A simulated sync cannot block,
+    /// because redb calls it from synchronous code, so its latency and the risk of losing it are modelled here.
     ///
     /// # Errors
-    /// The power was cut: what was synced may be lost.
+    /// Returns an error if the power was cut. The synced data may then be lost.
     pub async fn barrier(&self) -> io::Result<()> {
         match &self.0 {
             Medium::File(_) => Ok(()),

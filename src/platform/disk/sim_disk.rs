@@ -1,11 +1,11 @@
-//! A disk with crash semantics. It outlives the members that use it.
+//! A simulated disk with crash semantics. It outlives the members that use it.
 //!
-//! Writes go to the *view* of their file, which reads see, and to its open *batch*. A sync seals the file's batch. A
-//! barrier, some virtual time later, makes the sealed batches *durable*, oldest first. A crash keeps a prefix of the sealed
-//! batches, tears the next one, or what is open of each file, and loses the rest, which is what a disk may do that honours
-//! syncs but has not answered them yet.
+//! A write changes the bytes that reads see and is added to the file's *open* batch. A sync *seals* that batch. Some
+//! virtual time later, a barrier makes the sealed batches *durable*, oldest first. A crash keeps a prefix of the sealed
+//! batches, tears the next one (or, if all are kept, each open batch) and loses the rest. A real disk that honours
+//! syncs may do the same before it has completed them.
 //!
-//! What else can be wrong with it: `sim_faults.rs`. Not modelled: syncs that lie, lost directory entries.
+//! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
 
 use super::batch::Batch;
 use super::content::Content;
@@ -22,66 +22,67 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// How long a barrier takes unless told otherwise: an SSD that is not quite idle.
+/// Default latency of a barrier, modelled on a lightly loaded SSD.
 const LATENCY: Range<Duration> = Duration::from_micros(500)..Duration::from_micros(4_500);
 
-/// Emptied batches kept for use again. One is enough for a member that awaits each barrier.
+/// Maximum number of empty batches kept for reuse. A member that awaits every barrier needs only one.
 const SPARE_BATCHES_MAX: usize = 2;
 
-/// A simulated disk; clones share it.
+/// A simulated disk with crash semantics. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk(Arc<Mutex<State>>);
 
-/// What a disk was asked to do since it was made.
+/// Counts of the operations on a simulated disk since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounters {
-    /// Writes.
+    /// Number of writes.
     pub writes: u64,
-    /// Syncs.
+    /// Number of syncs.
     pub syncs: u64,
-    /// Bytes in those writes.
+    /// Total number of bytes written.
     pub bytes: u64,
 }
 
-/// Number of a file. A name may pass to another; handles keep the file.
+/// Identifier of a simulated file, like an inode number. Open handles keep their file when its name moves to another
+/// one.
 pub(super) type FileNumber = usize;
 
-/// What is the database at first.
+/// The initial database file.
 const FIRST_STORE: FileNumber = 0;
 
-/// What is appended and synced between two syncs of the database.
+/// The write-ahead log (journal) file.
 pub(super) const JOURNAL: FileNumber = 1;
 
-/// What is too large for the database.
+/// The blob file, which holds large values.
 pub(super) const BLOBS: FileNumber = 2;
 
-/// What a sync, or a change of names, leaves to be made durable.
+/// A sync or rename that is not durable yet.
 #[derive(Debug)]
 enum Sealed {
-    /// Writes to a file.
+    /// The synced writes to a file.
     Writes(FileNumber, Batch),
-    /// The file is the database from then on.
+    /// A rename that makes this file the database.
     Store(FileNumber),
 }
 
 #[derive(Debug)]
 pub(super) struct State {
-    /// By number.
+    /// All files, indexed by `FileNumber`.
     files: Vec<Content>,
-    /// Which of them is the database.
+    /// The current database file.
     store: FileNumber,
-    /// Which of them a power cut leaves as the database.
+    /// The file that would be the database after a power cut.
     durable_store: FileNumber,
-    /// Synced and not durable yet, oldest first.
+    /// Changes that are synced but not durable yet, oldest first.
     sealed: VecDeque<Sealed>,
-    /// Number of the first batch in `sealed`, counted from the disk's beginning.
+    /// Sequence number of the first change in `sealed`, counted since the disk was created.
     first_sealed: u64,
     spare: Vec<Batch>,
-    /// Handles of an earlier epoch are dead.
+    /// Incremented at every power cut. Handles from an earlier epoch fail.
     epoch: u64,
-    /// Epoch of the newest handle.
+    /// Epoch in which the database was last opened.
     opened: Option<u64>,
-    /// Operations left until the power fails.
+    /// Number of operations left until the power is cut.
     fuse: Option<u64>,
     latency: Range<Duration>,
     /// Value of `latency` without a fault.
@@ -90,24 +91,24 @@ pub(super) struct State {
     crash_chance: Seeded,
     counters: DiskCounters,
     register: SimRegister,
-    /// Most blocks that all files together may use.
+    /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether the last write has been followed by a sync.
     synced: bool,
     pub(super) failing: Failing,
     pub(super) stalled: bool,
     pub(super) rotten: bool,
-    /// Whether its bytes rot, or are about to.
+    /// Whether corruption has been injected or announced with `expect_rot`.
     pub(super) rots: bool,
-    /// Whether a fault failed an operation since the disk was last opened.
+    /// Whether an injected fault has failed an operation since the disk was last opened.
     pub(super) failed: bool,
     pub(super) fault_chance: Seeded,
-    /// Told when the power is cut or a stall begins or ends.
+    /// Notified when the power is cut, and when a stall begins or ends.
     pub(super) changed: Arc<Notify>,
 }
 
 impl SimDisk {
-    /// An empty disk. `seed` decides its latencies and what its crashes leave, and nothing else does.
+    /// Creates an empty disk. Its latencies and the outcomes of its crashes depend only on `seed`.
     pub fn new(seed: u64) -> SimDisk {
         let mut seeds = Seeded::new(seed);
         SimDisk(Arc::new(Mutex::new(State {
@@ -138,35 +139,37 @@ impl SimDisk {
         })))
     }
 
-    /// How long barriers take from now on, virtual time. An empty range takes its start.
+    /// Sets the latency range of later barriers, in virtual time. If the range is empty, its start is used.
     pub fn set_latency(&self, latency: Range<Duration>) {
         self.state().latency = latency;
     }
 
-    /// Barriers take as long again as they did at first.
+    /// Restores the base latency, undoing [`SimDisk::set_latency`].
     pub fn reset_latency(&self) {
         let mut state = self.state();
         state.latency = state.base_latency.clone();
     }
 
-    /// Sets how long a sync takes from now on, and again after [`SimDisk::reset_latency`].
+    /// Sets the latency of barriers, and makes it the value that [`SimDisk::reset_latency`] restores.
     pub fn set_base_latency(&self, latency: Range<Duration>) {
         self.state().base_latency = latency;
         self.reset_latency();
     }
 
-    /// Cuts the power after so many more operations (reads, writes, syncs and the like): a crash inside a commit.
+    /// Cuts the power after this many further operations (reads, writes, syncs and so on), to crash in the middle of a
+    /// commit. `None` cancels the countdown.
     pub fn set_fuse(&self, operations: Option<u64>) {
         self.state().fuse = operations;
     }
 
-    /// Kills every open handle: whoever still holds one, such as a database about to be dropped, can no longer write.
-    /// Nothing is lost unless [`SimDisk::crash`] follows; without it, this is a killed process on a machine that lives.
+    /// Invalidates all open handles, so that even a database that is being dropped can no longer write. No data is lost
+    /// unless [`SimDisk::crash`] follows. On its own, this models a killed process on a running machine.
     pub fn cut_power(&self) {
         self.state().cut();
     }
 
-    /// The power fails: kills every open handle and loses what a disk may lose. See the module's description.
+    /// Simulates a power failure. Invalidates all open handles and randomly loses or tears the writes that are not
+    /// durable yet.
     pub fn crash(&self) {
         let mut state = self.state();
         let state = &mut *state;
@@ -182,7 +185,7 @@ impl SimDisk {
                     batch.torn(&mut state.crash_chance).apply(durable);
                 }
                 Sealed::Writes(file, batch) => batch.apply(&mut state.files[*file].durable),
-                // A name changes at once or not at all.
+                // A rename is atomic, so it cannot be torn.
                 Sealed::Store(_) if index == kept => {}
                 Sealed::Store(file) => state.durable_store = *file,
             }
@@ -192,7 +195,7 @@ impl SimDisk {
         }
         state.store = state.durable_store;
         for file in &mut state.files {
-            // What was never synced may have been written all the same, but not before what was.
+            // Unsynced writes may have reached the disk too, but only after all synced ones.
             if kept == sealed.len() as u64 {
                 let torn = file.open.torn(&mut state.crash_chance);
                 torn.apply(&mut file.durable);
@@ -203,7 +206,7 @@ impl SimDisk {
         state.synced = true;
     }
 
-    /// Gives the memory back: the disk is empty from now on and every open handle fails.
+    /// Empties the disk to free its memory, and invalidates all open handles.
     pub fn wipe(&self) {
         let mut state = self.state();
         state.cut();
@@ -225,7 +228,7 @@ impl SimDisk {
                 return Ok(());
             }
             let sealed_until = state.first_sealed + state.sealed.len() as u64;
-            // One device: what was written beside the store before the flush began is durable after it, too.
+            // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
             (state.epoch, sealed_until, state.draw_latency(), register)
         };
@@ -243,7 +246,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Waits until something holds; it is looked at whenever `changed` is told.
+    /// Waits until `holds` returns true. The condition is checked again whenever `changed` is notified.
     pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) {
         loop {
             let changed = {
@@ -253,17 +256,17 @@ impl SimDisk {
                 }
                 Arc::clone(&state.changed)
             };
-            // Nothing runs between the look and this wait: a simulation has one thread.
+            // No notification can be missed between the check and this wait, because a simulation has one thread.
             changed.notified().await;
         }
     }
 
-    /// What it was asked to do so far.
+    /// Returns the counts of operations so far.
     pub fn counters(&self) -> DiskCounters {
         self.state().counters
     }
 
-    /// Hash of the durable bytes.
+    /// Returns a hash of the durable bytes of the database, the journal and the blob file.
     pub fn fingerprint(&self) -> u64 {
         let state = self.state();
         let hash = |seed, file: FileNumber| xxh3_64_with_seed(&state.files[file].durable, seed);
@@ -272,7 +275,7 @@ impl SimDisk {
             .fold(0, hash)
     }
 
-    /// Begins a boot; gives its epoch and the file that is the database.
+    /// Starts a boot of the member. Returns the current epoch and the database file.
     pub(super) fn boot(&self) -> (u64, FileNumber) {
         let mut state = self.state();
         state.opened = Some(state.epoch);
@@ -281,14 +284,14 @@ impl SimDisk {
         (state.epoch, state.store)
     }
 
-    /// An empty file without a name, for the newest boot.
+    /// Creates an empty, unnamed file for the current boot.
     pub(super) fn create(&self) -> FileNumber {
         let mut state = self.state();
         state.files.push(Content::default());
         state.files.len() - 1
     }
 
-    /// Makes the newest file the database, once everything that has been synced is durable.
+    /// Makes the most recently created file the database. The rename becomes durable after all earlier syncs.
     pub(super) fn name_newest(&self) -> io::Result<()> {
         let mut state = self.operate(self.opened())?;
         state.store = state.files.len() - 1;
@@ -297,7 +300,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Nobody has the file open any more.
+    /// Closes the last handle of `file`, and frees the file if it has no name.
     pub(super) fn close(&self, file: FileNumber, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {
@@ -305,7 +308,7 @@ impl SimDisk {
         }
     }
 
-    /// A number for a new store.
+    /// Generates an id for a new store.
     pub(super) fn draw_id(&self) -> u64 {
         self.state().register.draw()
     }
@@ -330,7 +333,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// The epoch of the newest handle.
+    /// Returns the epoch in which the database was last opened.
     pub(super) fn opened(&self) -> u64 {
         let state = self.state();
         state.opened.unwrap_or(state.epoch)
@@ -410,7 +413,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// One operation of a handle: counts the fuse down, and fails once the handle is dead.
+    /// Starts an operation for a handle of `epoch` and advances the power cut countdown. Fails if the power has been
+    /// cut.
     fn operate(&self, epoch: u64) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.live(epoch)?;
         match &mut state.fuse {
@@ -436,7 +440,7 @@ impl State {
         self.changed.notify_waiters();
     }
 
-    /// Gives back what files take that have no name, or one of them.
+    /// Frees the unnamed file `which`, or all unnamed files if it is `None`.
     fn forget_nameless(&mut self, which: Option<FileNumber>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS];
         for (number, file) in self.files.iter_mut().enumerate() {
@@ -450,17 +454,17 @@ impl State {
         self.epoch
     }
 
-    /// Whether the newest handle is dead, or there is none.
+    /// Returns whether the power has been cut since the database was last opened, or it was never opened.
     pub(super) fn is_cut(&self) -> bool {
         self.opened != Some(self.epoch)
     }
 
-    /// Whether something has been written that no sync has followed.
+    /// Returns whether there is a write that no sync has followed.
     pub(super) fn is_in_commit(&self) -> bool {
         !self.synced
     }
 
-    /// Leaves room for so many more blocks.
+    /// Limits the disk to `blocks` further blocks. `None` removes the limit.
     pub(super) fn set_free_blocks(&mut self, blocks: Option<usize>) {
         self.blocks_max = blocks.map(|blocks| self.used_blocks().saturating_add(blocks));
     }
@@ -474,7 +478,7 @@ impl State {
         self.files.iter().map(|file| file.space.count()).sum()
     }
 
-    /// Changes `count` bytes of what has been written, in whatever file; gives how many it found.
+    /// Corrupts up to `count` random bytes in the allocated blocks of all files. Returns how many were changed.
     pub(super) fn rot(&mut self, count: u64) -> usize {
         let mut changed = 0;
         for _ in 0..count {
@@ -491,19 +495,20 @@ impl State {
         changed
     }
 
-    /// An error if a fault strikes this operation.
+    /// Returns an error if an injected fault makes this operation fail.
     fn may(&mut self, operation: DiskOperation) -> io::Result<()> {
         let struck = self.failing.strikes(operation);
         self.noted(if struck { Err(io_error()) } else { Ok(()) })
     }
 
-    /// Takes note of a fault's error.
+    /// Sets `failed` if `result` is an error, and passes `result` through.
     fn noted<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
         self.failed |= result.is_err();
         result
     }
 
-    /// A sync failed: some sectors of the open batch will be durable as if synced, the others never.
+    /// Handles a failed sync. Some sectors of the open batch are treated as synced, and the others never become
+    /// durable.
     fn tear(&mut self, file: FileNumber) {
         let open = &mut self.files[file].open;
         let torn = open.torn(&mut self.fault_chance);
@@ -513,7 +518,7 @@ impl State {
         }
     }
 
-    /// Makes the sealed batches before number `until` durable; another barrier may have done so already.
+    /// Makes the sealed changes with a sequence number below `until` durable. Another barrier may already have done so.
     fn settle(&mut self, until: u64) {
         while self.first_sealed < until {
             let sealed = self
@@ -536,8 +541,8 @@ impl State {
         }
     }
 
-    /// What is left of the register. A note of what is durable is lost only if its own sync is under way, and not together
-    /// with bytes that rot: that would be one fault more than a counter of commits can notice.
+    /// Applies a crash to the register. A write to the register is lost only if its own sync is still in progress. It
+    /// is never lost if corruption is injected too, because the commit counter cannot detect both faults together.
     fn crash_register(&mut self) {
         if self.rots {
             self.register.settle_all();

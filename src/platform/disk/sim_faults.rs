@@ -1,39 +1,41 @@
-//! What can be wrong with a simulated disk besides a power cut. All of it can be undone, but rot.
+//! Faults of the simulated disk other than power cuts. All of them except corruption (bit rot) can be undone.
 
 use super::failing::DiskOperation;
 use super::sim_disk::SimDisk;
 use super::space::BLOCK;
 
 impl SimDisk {
-    /// Lets the next `times` operations of a kind fail with `EIO`, all of them with `None`, none with `Some(0)`.
+    /// Makes the next `times` operations of this kind fail with `EIO`. `None` fails all of them, and `Some(0)` ends the
+    /// fault.
     ///
-    /// What a failed sync was to make durable is then durable in some sectors only, and no later sync will do more: Linux
-    /// counts pages as clean once it has told that they could not be written.
+    /// After a failed sync, only some sectors of its writes become durable, and no later sync retries the others. Linux
+    /// likewise marks pages as clean once it has reported that it could not write them.
     pub fn set_failing(&self, operation: DiskOperation, times: Option<u64>) {
         self.state().failing.set(operation, times);
     }
 
-    /// Leaves room for so many more bytes, in blocks; a write that needs more fails with `StorageFull`. Any number of bytes
-    /// with `None`.
+    /// Limits the free space to `bytes`, rounded down to whole blocks. A write that needs more fails with
+    /// `StorageFull`. `None` removes the limit.
     pub fn set_room(&self, bytes: Option<usize>) {
         let blocks = bytes.map(|bytes| bytes / BLOCK);
         self.state().set_free_blocks(blocks);
     }
 
-    /// While it stalls, no barrier ends. Reads and writes go on, as those that the system keeps in memory do.
+    /// Stalls or resumes the disk. While it is stalled, no barrier completes. Reads and writes continue, as they would
+    /// in the page cache.
     pub fn set_stalled(&self, stalled: bool) {
         let mut state = self.state();
         state.stalled = stalled;
         state.changed.notify_waiters();
     }
 
-    /// To be called before a power cut that [`SimDisk::rot`] follows: from now on a power cut loses no note of a commit that
-    /// is durable. The two together are more than a member can notice.
+    /// Announces corruption. Call this before a power cut that [`SimDisk::rot`] will follow. From then on, a power cut
+    /// never loses a write to the commit counter, because a member cannot detect both faults together.
     pub fn expect_rot(&self) {
         self.state().rots = true;
     }
 
-    /// Changes `count` bytes of what has been written, durable or not. Gives how many it found.
+    /// Corrupts up to `count` random bytes of written data (bit rot). Returns how many bytes were changed.
     pub fn rot(&self, count: u64) -> usize {
         let mut state = self.state();
         let changed = state.rot(count);
@@ -42,17 +44,17 @@ impl SimDisk {
         changed
     }
 
-    /// Whether [`SimDisk::rot`] ever changed anything on it.
+    /// Returns whether [`SimDisk::rot`] has ever changed a byte on this disk.
     pub fn is_rotten(&self) -> bool {
         self.state().rotten
     }
 
-    /// Whether it has failed an operation, by one of these faults, since it was last opened.
+    /// Returns whether an injected fault has failed an operation since the disk was last opened.
     pub fn has_failed(&self) -> bool {
         self.state().failed
     }
 
-    /// Ends every fault that can be ended, an armed fuse included.
+    /// Clears all reversible faults, including a power cut scheduled with [`SimDisk::set_fuse`].
     pub fn heal(&self) {
         for operation in [DiskOperation::Write, DiskOperation::Sync] {
             self.set_failing(operation, Some(0));
@@ -63,17 +65,17 @@ impl SimDisk {
         self.reset_latency();
     }
 
-    /// Whether the power has been cut since it was last opened.
+    /// Returns whether the power has been cut since the disk was last opened.
     pub fn has_no_power(&self) -> bool {
         self.state().is_cut()
     }
 
-    /// Whether something has been written that no sync has followed yet: a power cut now falls inside a commit.
+    /// Returns whether there is a write that no sync has followed yet, so that a power cut would interrupt a commit.
     pub fn has_unsynced(&self) -> bool {
         self.state().is_in_commit()
     }
 
-    /// Resolves when the power is cut, by a fuse or by anybody.
+    /// Waits for the next power cut, whether it is triggered by [`SimDisk::set_fuse`] or directly.
     pub async fn power_cut(&self) {
         let epoch = self.state().current_epoch();
         self.until(|state| state.current_epoch() != epoch).await;

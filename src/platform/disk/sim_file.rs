@@ -1,11 +1,11 @@
-//! One boot's handle on a simulated disk.
+//! A handle to a file on a simulated disk, valid for one boot.
 
 use super::SimDisk;
 use super::sim_disk::{BLOBS, FileNumber, JOURNAL};
 use redb::StorageBackend;
 use std::io;
 
-/// Dies with the power: from then on every operation fails, whoever still holds it.
+/// A handle to a simulated file. After a power cut, every operation on it fails.
 #[derive(Debug)]
 pub(super) struct SimFile {
     disk: SimDisk,
@@ -14,7 +14,7 @@ pub(super) struct SimFile {
 }
 
 impl SimFile {
-    /// A handle on the database for one boot.
+    /// Starts a new boot and opens the database file.
     pub(super) fn store(disk: &SimDisk) -> SimFile {
         let (epoch, file) = disk.boot();
         SimFile {
@@ -24,17 +24,17 @@ impl SimFile {
         }
     }
 
-    /// A handle on the journal, for the boot that opened the database last.
+    /// Opens the write-ahead log (journal) for the boot that last opened the database.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
         SimFile::of_boot(disk, JOURNAL)
     }
 
-    /// A handle on the file of large values, for the same boot.
+    /// Opens the blob file for the boot that last opened the database.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
         SimFile::of_boot(disk, BLOBS)
     }
 
-    /// A handle on a new file without a name, for the same boot.
+    /// Creates and opens an unnamed file for the boot that last opened the database.
     pub(super) fn nameless(disk: &SimDisk) -> SimFile {
         SimFile::of_boot(disk, disk.create())
     }

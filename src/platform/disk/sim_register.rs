@@ -1,15 +1,15 @@
-//! The register of a simulated disk: what a crash leaves of it.
+//! The register of a simulated disk, with crash semantics.
 
 use super::slot::Slot;
 use crate::platform::seeded::Seeded;
 use tokio::time::Instant;
 
-/// Both slots, and what is on its way to them.
+/// The two durable slots of a simulated register, and the writes that are not durable yet.
 #[derive(Debug)]
 pub(super) struct SimRegister {
     durable: Option<[Slot; 2]>,
     next: usize,
-    /// Written, and not synced yet; with the moment at which its own sync ends.
+    /// The write whose sync is in progress, with the time at which that sync completes.
     pending: Option<(Slot, Instant)>,
     waiting: Option<Slot>,
     chance: Seeded,
@@ -26,12 +26,12 @@ impl SimRegister {
         }
     }
 
-    /// A number that no other store of this disk has.
+    /// Generates an id that no other store on this disk has.
     pub(super) fn draw(&mut self) -> u64 {
         self.chance.next()
     }
 
-    /// What the next boot finds; a real one reads what is not synced either.
+    /// Returns the slots as the next boot sees them. As with a real file, this includes a write that was not synced.
     pub(super) fn read(&mut self) -> Option<[Slot; 2]> {
         self.waiting = None;
         self.settle();
@@ -43,7 +43,8 @@ impl SimRegister {
         (self.next, self.pending, self.waiting) = (0, None, None);
     }
 
-    /// Writes `content`, whose sync ends at `synced` unless another one is under way.
+    /// Writes `content`, with a sync that completes at `synced`. If a sync is already in progress, queues `content`
+    /// instead.
     pub(super) fn set(&mut self, content: Slot, synced: Instant) {
         if self.pending.is_some() {
             self.waiting = Some(content);
@@ -52,26 +53,26 @@ impl SimRegister {
         }
     }
 
-    /// Finishes the syncs that have had their time by `now`.
+    /// Completes the syncs that are due by `now`.
     pub(super) fn settle_until(&mut self, now: Instant) {
         while self.pending.is_some_and(|(_, synced)| synced <= now) {
             self.settle();
         }
     }
 
-    /// Finishes every sync.
+    /// Completes all syncs, including that of the queued write.
     pub(super) fn settle_all(&mut self) {
         while self.is_pending() {
             self.settle();
         }
     }
 
-    /// Whether a sync is on its way.
+    /// Returns whether a sync is in progress.
     pub(super) fn is_pending(&self) -> bool {
         self.pending.is_some()
     }
 
-    /// The sync has finished.
+    /// Completes the sync in progress and starts the queued write, if any.
     pub(super) fn settle(&mut self) {
         let Some((content, synced)) = self.pending.take() else {
             return;
@@ -80,11 +81,11 @@ impl SimRegister {
             slots[self.next] = content;
             self.next ^= 1;
         }
-        // It takes no longer than the one before, which it waited for.
+        // The queued write inherits the completion time of the sync that it waited for.
         self.pending = self.waiting.take().map(|content| (content, synced));
     }
 
-    /// The power fails: what was on its way is lost, kept or torn.
+    /// Simulates a power failure. The write in progress is randomly lost, kept or torn.
     pub(super) fn crash(&mut self) {
         self.waiting = None;
         let (Some((content, _)), Some(slots)) = (self.pending.take(), &mut self.durable) else {
@@ -113,7 +114,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::time::Duration;
 
-    /// The moment at which everything is said to be synced; outside of a simulation, time is the system's.
+    /// Returns a completion time for syncs, one second from now. Outside a simulation, this uses the system clock.
     fn later() -> Instant {
         Instant::now() + Duration::from_secs(1)
     }

@@ -1,7 +1,7 @@
-//! What a register holds.
+//! The slot type of the register.
 
-/// Bytes of a slot that are read. Slots lie on pages of their own, so that no torn write touches both.
+/// Size in bytes of a register slot. Each slot is on its own page, so that a torn write cannot damage both.
 pub const REGISTER_BYTES: usize = 64;
 
-/// What a slot holds.
+/// The contents of one register slot.
 pub type Slot = [u8; REGISTER_BYTES];

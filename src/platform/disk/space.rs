@@ -1,18 +1,18 @@
-//! Which blocks of a simulated disk are in use, and how many may be.
+//! Block allocation of a file on a simulated disk.
 //!
-//! As with a file on Linux, a longer file alone takes no space: a block is in use once it has been written to. So it is a
-//! write that finds no room, and never one that goes where something stood before.
+//! As with a sparse file on Linux, extending a file takes no space: a block is allocated when it is first written. Only
+//! a write to a new block can therefore run out of space, never an overwrite.
 
 use std::io;
 use std::ops::Range;
 
-/// What a file system hands out at a time, bytes.
+/// Size in bytes of a file system block, the unit of allocation.
 pub(super) const BLOCK: usize = 4096;
 
-/// What Linux calls a file system without a free block (`ENOSPC`).
+/// Linux error number for a full file system.
 const ENOSPC: i32 = 28;
 
-/// The blocks in use.
+/// The allocated blocks of a simulated file.
 #[derive(Debug, Default)]
 pub(super) struct Space {
     used: Vec<bool>,
@@ -20,15 +20,15 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// How many are in use.
+    /// Returns the number of allocated blocks.
     pub(super) fn count(&self) -> usize {
         self.count
     }
 
-    /// Takes the blocks of `bytes` into use, all of them or none, if no more than `free` are not yet.
+    /// Allocates all blocks that the byte range touches, or none of them.
     ///
     /// # Errors
-    /// `StorageFull`.
+    /// Returns `StorageFull` if more than `free` new blocks are needed.
     pub(super) fn take(&mut self, bytes: Range<usize>, free: usize) -> io::Result<()> {
         let blocks = bytes.start / BLOCK..bytes.end.div_ceil(BLOCK);
         if self.used.len() < blocks.end {
@@ -44,14 +44,14 @@ impl Space {
         Ok(())
     }
 
-    /// Gives back what lies behind the new end.
+    /// Frees the blocks beyond the new file length `len`.
     pub(super) fn truncate(&mut self, len: usize) {
         let kept = len.div_ceil(BLOCK).min(self.used.len());
         self.count -= self.used[kept..].iter().filter(|used| **used).count();
         self.used.truncate(kept);
     }
 
-    /// Where the `nth` block in use begins, counted from 0.
+    /// Returns the byte offset of the `nth` allocated block, counted from 0.
     pub(super) fn start_of(&self, nth: usize) -> usize {
         let used = self.used.iter().enumerate().filter(|(_, used)| **used);
         let block = used.map(|(block, _)| block).nth(nth);

@@ -1,23 +1,25 @@
-//! A database whose creation was cut short.
+//! Detects and discards a database whose creation was interrupted.
 
 use redb::StorageBackend;
 use std::io;
 
-/// Length of the magic number redb's files begin with, and of the page around it (redb's `docs/design.md`).
+/// Length of the magic number at the start of a redb file (see redb's `docs/design.md`).
 const MAGIC_BYTES: u64 = 9;
+/// Size of the header page of a redb file, which contains the magic number.
 const HEADER_PAGE_BYTES: u64 = 4096;
 
-/// More than redb makes a new file. A longer one has held something.
+/// Upper bound on the size of a newly created redb file. A longer file has held data.
 const NEW_FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Read at a time, bytes.
+/// Number of bytes read at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Empties a disk that holds something, but zeros where the magic number and the pages belong.
+/// Empties a non-empty file if its magic number and everything after its header page are zero.
 ///
-/// redb writes the number last, behind a sync of everything else (redb 4.6, `page_manager.rs`), so such a database never
-/// took a commit and nothing in it was ever acknowledged. Any other content is left to redb to judge: it may be someone's,
-/// or a database that has lost its first sector. Starting that one over would forget votes and acknowledged entries.
+/// redb writes the magic number last, after syncing everything else (redb 4.6, `page_manager.rs`). Such a database has
+/// therefore never committed, and nothing in it was acknowledged. Any other content is left for redb to validate: it
+/// may be a foreign file, or a database that has lost its first sector. Emptying the latter would lose votes and
+/// acknowledged entries.
 pub(super) fn discard(backend: &impl StorageBackend) -> io::Result<()> {
     let len = backend.len()?;
     let unfinished = len > 0

@@ -1,7 +1,8 @@
-//! A client's way to one server: one HTTP/2 connection at a time, opened when a call needs it and again when it broke.
+//! A client channel to one server. It holds one HTTP/2 connection at a time, which it opens on demand and reopens after
+//! a failure.
 //!
-//! Stands in for tonic's `Channel`, whose timers and buffers need a real reactor. It never repeats a request that a server
-//! may have seen.
+//! This replaces tonic's `Channel`, whose timers and buffers need a real reactor. It never retries a request that a
+//! server may have seen.
 
 use super::dial::{ChannelOptions, Connection, dial};
 use super::response_body::broken;
@@ -16,25 +17,26 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Connections tried for one call. A second is needed when the server said goodbye while the request was queued; a third
-/// when the next server did so too.
+/// Maximum number of connections tried for one call. A retry is needed if the server starts to close the connection
+/// while the request is queued, and a second retry if the next server does so too.
 const ATTEMPTS_MAX: usize = 3;
 
-/// A reconnecting HTTP/2 client for one server; clones share the connection. Use it as `KvClient::new(channel)`.
+/// A reconnecting HTTP/2 client for one server. Clones share the connection. Use it as `KvClient::new(channel)`.
 ///
-/// A request's `grpc-timeout` is enforced here up to the answer's headers; [`super::with_deadline`] covers the whole call.
-/// Every error is a [`Status`]; [`super::is_unsent`] tells whether the request may have been executed.
+/// The channel enforces a request's `grpc-timeout` until the response headers arrive; [`super::with_deadline`] covers
+/// the whole call. Every error is a [`Status`], and [`super::is_unsent`] tells whether the request may have been
+/// executed.
 #[derive(Clone)]
 pub struct Channel(Arc<Shared>);
 
 struct Shared {
-    /// Where the server is reached: at any of these, of which there is at least one.
+    /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
-    /// Whether any received byte counts as the answer to a ping.
+    /// Whether any received byte counts as a ping acknowledgement.
     counts_progress: bool,
     tls: Option<ClientTls>,
-    /// Held while connecting, so that many waiting calls make one connection.
+    /// Held while connecting, so that concurrent calls share one connection attempt.
     dialing: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
@@ -42,9 +44,9 @@ struct Shared {
 #[derive(Default)]
 struct State {
     connection: Option<Connection>,
-    /// Connections tried so far, which numbers the current one.
+    /// Number of connection attempts so far. It also identifies the current connection.
     dials: u64,
-    /// Why the last try failed.
+    /// Error of the last connection attempt, if it failed.
     failure: Option<Status>,
 }
 
@@ -64,12 +66,12 @@ impl std::fmt::Debug for Channel {
 }
 
 impl Channel {
-    /// A channel to `address` (`host:port`). Nothing is sent until the first call.
+    /// Creates a channel to `address` (`host:port`). It connects on the first call.
     pub fn new(address: impl Into<String>, options: ChannelOptions) -> Channel {
         Channel::secured(address, options, None)
     }
 
-    /// The same, over TLS if `tls` says how.
+    /// Creates a channel to `address` (`host:port`) that uses TLS if `tls` is set.
     pub fn secured(
         address: impl Into<String>,
         options: ChannelOptions,
@@ -78,10 +80,11 @@ impl Channel {
         Channel::to_any(vec![address.into()], options, tls)
     }
 
-    /// The same, to a server that has several `addresses`: all are tried at once, and the first that answers is taken.
+    /// Creates a channel to a server with several `addresses`. It dials all of them concurrently and uses the first
+    /// that connects.
     ///
     /// # Panics
-    /// If there is no address.
+    /// Panics if `addresses` is empty.
     pub fn to_any(
         addresses: Vec<String>,
         options: ChannelOptions,
@@ -90,7 +93,8 @@ impl Channel {
         Channel::with_progress(addresses, options, false, tls)
     }
 
-    /// As [`Channel::to_any`]. With `counts_progress`, keepalive closes a connection only if no byte at all arrives in time.
+    /// Creates a channel like [`Channel::to_any`]. With `counts_progress`, keepalive closes a connection only if no
+    /// byte at all arrives in time.
     pub(crate) fn with_progress(
         addresses: Vec<String>,
         options: ChannelOptions,
@@ -108,7 +112,7 @@ impl Channel {
         }))
     }
 
-    /// Breaks the connection. Calls in flight end as lost (perhaps executed); the next call connects anew.
+    /// Aborts the connection. Calls in flight fail with an unknown outcome, and the next call reconnects.
     pub fn reset(&self) {
         let connection = self.0.state().connection.take();
         if let Some(connection) = connection {
@@ -120,7 +124,7 @@ impl Channel {
         self,
         mut request: http::Request<Body>,
     ) -> Result<http::Response<ResponseBody>, Status> {
-        // A deadline too far away for the clock is none.
+        // A deadline that overflows the clock is treated as no deadline.
         let deadline =
             grpc_timeout(request.headers()).and_then(|limit| Instant::now().checked_add(limit));
         *request.uri_mut() = self.0.absolute(request.uri())?;
@@ -136,7 +140,7 @@ impl Channel {
                 Ok(response) => return Ok(response.map(ResponseBody::new)),
                 Err(error) => error,
             };
-            // hyper gives a request back if and only if it has not touched the connection.
+            // hyper returns the request if and only if none of it was written to the connection.
             let Some(returned) = error.take_message() else {
                 return Err(broken(error.error()));
             };
@@ -150,11 +154,11 @@ impl Channel {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics while holding the lock, and the state is whole between any two statements.
+        // No code panics while holding the lock, and the state is consistent between any two statements.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The open connection, or a new one; with its number for [`Shared::discard`].
+    /// Returns the open connection or dials a new one, together with its number for [`Shared::discard`].
     async fn connected(&self) -> Result<(u64, SendRequest<Body>), Status> {
         let dials = {
             let state = self.state();
@@ -169,7 +173,8 @@ impl Shared {
             if let Some(sender) = state.sender() {
                 return Ok(sender);
             }
-            // Whoever held the lock failed meanwhile. Trying again for each waiting call would add up their timeouts.
+            // Another call failed to connect while this one waited for the lock. Reuse its error, because one attempt
+            // per waiting call would add up their timeouts.
             if state.dials != dials
                 && let Some(failure) = &state.failure
             {
@@ -202,7 +207,7 @@ impl Shared {
         Ok(select_ok(dials).await?.0)
     }
 
-    /// Forgets connection number `dial`, which takes no more requests. Calls in flight on it go on.
+    /// Stops using connection number `dial`, which accepts no more requests. Calls in flight on it continue.
     fn discard(&self, dial: u64) {
         let mut state = self.state();
         if state.dials == dial {
@@ -210,7 +215,8 @@ impl Shared {
         }
     }
 
-    /// tonic names only the path; HTTP/2 wants scheme and authority too. Any name of the server will do.
+    /// Adds the scheme and authority that HTTP/2 requires to a URI from tonic, which has only a path. Any address of
+    /// the server works as the authority.
     fn absolute(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
         let path = uri
             .path_and_query()
@@ -227,7 +233,7 @@ impl Shared {
     }
 }
 
-/// Awaits `future`, but not beyond `deadline`.
+/// Awaits `future`, or returns `None` if `deadline` passes first.
 async fn until<T>(deadline: Option<Instant>, future: impl Future<Output = T>) -> Option<T> {
     match deadline {
         None => Some(future.await),

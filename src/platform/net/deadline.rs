@@ -1,17 +1,17 @@
-//! gRPC deadlines, on the clock of the runtime at hand.
+//! gRPC deadlines, measured on the clock of the current runtime, real or simulated.
 
 use std::time::Duration;
 use tonic::Status;
 
-/// How much longer than its deadline [`with_deadline`] waits, so that the channel, which knows whether the request was
-/// sent, speaks first. The header's value is cut to eight digits, so the two ends never quite agree.
+/// Extra time that [`with_deadline`] waits beyond its deadline, so that the channel, which knows whether the request
+/// was sent, times out first. The header value is truncated to eight digits, so the two deadlines never match exactly.
 const SLACK: Duration = Duration::from_millis(20);
 
-/// Message of every deadline that passed at the server.
+/// Status message for a call whose deadline expired on the server.
 const SERVER_DEADLINE: &str = "the call's deadline passed at the server";
 
-/// What a `grpc-timeout` header says: at most eight digits and a unit. `None` without a header or with a bad one, which
-/// gRPC's specification lets a server ignore.
+/// Parses the `grpc-timeout` header, which has at most eight digits and a unit. Returns `None` if the header is missing
+/// or malformed, which the gRPC specification allows a server to ignore.
 pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     let value = headers.get("grpc-timeout")?.to_str().ok()?;
     let (digits, unit) = value.split_at_checked(value.len().checked_sub(1)?)?;
@@ -31,10 +31,10 @@ pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     }
 }
 
-/// Server side: an axum middleware that drops the handler when the call's `grpc-timeout` is over.
+/// Server-side axum middleware that drops the handler when the call's `grpc-timeout` expires.
 ///
-/// What the handler had already started elsewhere goes on. A streaming answer is covered up to its headers; after that
-/// the client's reset ends it.
+/// Work that the handler has already started elsewhere continues. A streaming response is covered only until its
+/// headers are sent. After that, the client ends it with a stream reset.
 pub async fn deadline(
     request: axum::extract::Request,
     next: axum::middleware::Next,
@@ -48,10 +48,12 @@ pub async fn deadline(
     }
 }
 
-/// Client side: makes one call that ends, body and trailers included, when `limit` is over, and tells the server.
+/// Makes a client call with the timeout `limit`, which covers the response body and trailers and is also sent to the
+/// server.
 ///
 /// # Errors
-/// The call's own, or `DeadlineExceeded`: then it may still be executed, unless [`super::is_unsent`] says otherwise.
+/// Returns the call's own error, or `DeadlineExceeded`. After a timeout the request may still be executed, unless
+/// [`super::is_unsent`] returns true.
 pub async fn with_deadline<T, R, F>(
     limit: Duration,
     message: T,

@@ -12,13 +12,13 @@ use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::body::Body;
 
-/// How a [`Channel`](super::Channel) connects.
+/// Connection settings of a [`Channel`](super::Channel).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelOptions {
-    /// How long connecting may take. Default 1 s.
+    /// Timeout for establishing a connection. Default 1 s.
     pub connect_timeout: Duration,
-    /// Pings to the server, also while idle; default one after 2 s of silence, with 2 s to answer. `None` sends none, and
-    /// a call caught in a partition waits for its deadline.
+    /// Keepalive pings to the server, which are also sent while the connection is idle. The default is a ping after 2 s
+    /// of silence, with a 2 s timeout. `None` disables pings, so a call caught in a partition waits for its deadline.
     pub keepalive: Option<Keepalive>,
 }
 
@@ -34,16 +34,16 @@ impl Default for ChannelOptions {
     }
 }
 
-/// An open connection and the means to break it.
+/// An open HTTP/2 client connection, with a handle to abort it.
 pub(super) struct Connection {
     pub(super) sender: SendRequest<Body>,
     pub(super) knife: Knife,
 }
 
-/// Connects to `address` (`host:port`) within the options' `connect_timeout`.
+/// Connects to `address` (`host:port`) within the `connect_timeout` of `options`.
 ///
 /// # Errors
-/// `Unavailable`; nothing that could be executed has been sent.
+/// Returns `Unavailable`. No request has been sent in that case.
 pub(super) async fn dial(
     address: &str,
     options: ChannelOptions,
@@ -86,8 +86,9 @@ async fn handshake(
     keepalive: Option<Keepalive>,
 ) -> Result<SendRequest<Body>, Status> {
     let mut builder = http2::Builder::new(Executor);
-    // Answers to calls that were given up are still on their way. h2 remembers 50 such calls, takes an answer to any other for the
-    // server's mistake, and closes the connection after a thousand of them. A member that passes on calls of others gives up many.
+    // Responses to cancelled calls may still be in flight. By default h2 remembers 50 reset streams, treats a response
+    // on any other as a protocol error, and closes the connection after a thousand such errors. A member that forwards
+    // calls cancels many of them.
     builder
         .max_concurrent_reset_streams(MAX_CONCURRENT_STREAMS as usize)
         .max_local_error_reset_streams(None);
@@ -96,7 +97,7 @@ async fn handshake(
         builder
             .keep_alive_interval(interval)
             .keep_alive_timeout(timeout)
-            // An idle connection must be known to be dead before the next call is lost on it.
+            // Detect a dead idle connection before the next call is lost on it.
             .keep_alive_while_idle(true);
     }
     let (sender, connection) = builder

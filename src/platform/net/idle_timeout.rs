@@ -1,5 +1,5 @@
-//! Keepalive that counts progress. On a slow link a ping, or its answer, waits behind all data that was written before it, so a
-//! late answer does not mean that the connection is broken. Only silence does.
+//! Keepalive that counts any received data as progress. On a slow link, a ping or its acknowledgement queues behind all
+//! earlier data, so a late acknowledgement does not mean that the connection is broken. Only silence does.
 
 use super::Keepalive;
 use crate::platform::Sleep;
@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Factor by which the answer to a ping may be late while other bytes arrive. The limit remains because h2 stops reading, and so
-/// stops polling the idle timeout, when it cannot write such an answer itself.
+/// Factor by which a ping acknowledgement may exceed its timeout while other bytes arrive. A limit is still needed:
+/// when h2 cannot write an acknowledgement of its own, it stops reading and thus stops polling the idle timeout.
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
@@ -23,12 +23,13 @@ pub(super) struct IdleTimeout<S> {
 struct Deadline {
     limit: Duration,
     last_read: Instant,
-    /// Is reset only when it expires, which is cheaper than at every read.
+    /// Timer for the idle limit. It is reset only when it fires, which is cheaper than resetting it at every read.
     timer: Sleep,
 }
 
 impl<S> IdleTimeout<S> {
-    /// Enforces `keepalive` on `stream` if it `counts_progress`. Also returns the pings that HTTP/2 has to send.
+    /// Wraps `stream`, and enforces `keepalive` as an idle timeout if `counts_progress` is set. Also returns the ping
+    /// settings for HTTP/2.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,

@@ -1,23 +1,23 @@
-//! The byte stream under every connection.
+//! The stream wrapper underneath every connection, which suppresses empty flushes.
 
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream that flushes only what was written.
+/// A stream wrapper that skips a flush if nothing was written since the last one.
 ///
-/// The simulated TCP stream sends a message on every flush, even an empty one, and h2 flushes whenever it is woken: two
-/// peers would wake each other for ever. A real TCP stream ignores flushes, so there this wrapper changes nothing.
+/// The simulated TCP stream sends a message on every flush, even an empty one, and h2 flushes whenever it is woken, so
+/// two peers would wake each other forever. A real TCP stream ignores flushes, so the wrapper has no effect on it.
 #[derive(Debug)]
 pub struct Io<S> {
     stream: S,
-    /// Something was written since the last flush.
+    /// Whether anything was written since the last flush.
     unflushed: bool,
 }
 
 impl<S> Io<S> {
-    /// Wraps a stream nothing has been written to.
+    /// Wraps a stream that has no unflushed writes.
     pub fn new(stream: S) -> Self {
         Io {
             stream,

@@ -1,15 +1,15 @@
-//! When a silent connection counts as broken.
+//! Keepalive settings, which decide when a silent connection counts as broken.
 
 use std::time::Duration;
 
-/// HTTP/2 pings on a connection; either side may send them.
+/// Settings for HTTP/2 keepalive pings, which either side of a connection may send.
 ///
-/// A partition is silent: without pings a call that waits for an answer waits for as long as the partition lasts, and
-/// longer. With them it ends after `interval + timeout` at most.
+/// A network partition produces no error. Without pings, a call waits for its response at least as long as the
+/// partition lasts. With pings, it fails after `interval + timeout` at the latest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keepalive {
-    /// Silence after which a ping is sent.
+    /// Idle time after which a ping is sent.
     pub interval: Duration,
-    /// How long the ping's answer may take before the connection is closed.
+    /// Time to wait for a ping acknowledgement before closing the connection.
     pub timeout: Duration,
 }

@@ -1,20 +1,21 @@
-//! A bound port.
+//! A TCP listener.
 
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpStream};
 
-/// A port that accepts connections; hand it to [`super::serve`].
+/// A bound TCP listener. Pass it to [`super::serve`] to accept connections.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,
     address: SocketAddr,
 }
 
-/// Listens on `address`; port 0 takes a free one.
+/// Binds a listener to `address`. Port 0 selects a free port.
 ///
 /// # Errors
-/// Of the system's kind, with a text that names the address: `listen on 127.0.0.1:2379: address in use`.
+/// Returns an error of the operating system's kind whose text names the address: `listen on 127.0.0.1:2379: address in
+/// use`.
 pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
     let failed = |error: io::Error| {
         let reason = match error.kind() {
@@ -30,15 +31,16 @@ pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
 }
 
 impl Listener {
-    /// Where it listens: with the port that was chosen if 0 was asked for.
+    /// Returns the bound address, with the actual port if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
     pub(super) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, peer) = self.socket.accept().await?;
-        // Small frames go out at once: a request that waits for the next acknowledgement costs 40 ms. It fails only on a
-        // stream that the client has already reset, which the first read will tell; the listener itself is well.
+        // Send small frames immediately, because waiting for the next TCP acknowledgement costs a request 40 ms. This
+        // fails only if the client has already reset the stream. The first read reports that, and the listener is not
+        // affected.
         let _ = stream.set_nodelay(true);
         Ok((stream, peer))
     }

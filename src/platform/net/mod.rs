@@ -1,4 +1,4 @@
-//! Byte streams and what hyper needs around them: the same HTTP/2 on real sockets and on simulated ones.
+//! Byte streams and the glue that hyper needs, so that the same HTTP/2 stack runs on real and on simulated sockets.
 
 mod channel;
 mod deadline;

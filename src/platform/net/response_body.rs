@@ -1,4 +1,4 @@
-//! The body of an answer, whose break is an error the caller can understand.
+//! A response body that reports a broken connection as a meaningful gRPC status.
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
-/// What [`super::Channel`] answers with. A connection that breaks within it is `Unavailable`, as one that breaks before
-/// it; tonic by itself would say `Unknown`.
+/// The response body of a [`super::Channel`]. If the connection breaks while the body is read, the error is
+/// `Unavailable`, the same as before the response. tonic itself would report `Unknown`.
 #[derive(Debug)]
 pub struct ResponseBody(Incoming);
 
@@ -39,7 +39,8 @@ impl Body for ResponseBody {
     }
 }
 
-/// The status of a call whose connection broke after the request was handed to it: it may have been executed.
+/// Returns the status for a call whose connection broke after the request was handed to it. The request may have been
+/// executed.
 pub(super) fn broken(error: &hyper::Error) -> Status {
     let mut text = format!("connection lost: {error}");
     if let Some(cause) = std::error::Error::source(error) {

@@ -1,6 +1,6 @@
-//! The accept loop: every connection of a listener, until told to stop.
+//! The accept loop, which serves every connection of a listener until it is stopped.
 //!
-//! What a connection speaks, its first bytes tell: HTTP/2, and HTTP/1.1 where [`ServeOptions::http1`] has an answer to it.
+//! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
 use super::first_bytes::{FirstBytes, Protocol};
 use super::idle_timeout::IdleTimeout;
@@ -21,47 +21,49 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-/// Calls one connection may have open if nothing is said. hyper's default of 200 is too few for watchers that
-/// share a connection, and each open call costs memory before anyone has authenticated. A client may also give up as many at
-/// once; h2 takes more than 20 for an attack, and ends the connection with all its other calls.
+/// Default limit on concurrent calls per connection.
+///
+/// hyper's default of 200 is too low for watchers that share a connection, but each open call costs memory before the
+/// client has authenticated. A client may also cancel this many calls at once. By default, h2 treats more than 20 as an
+/// attack and closes the connection with all its other calls.
 pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
-/// How long open calls may take to end after a stop, before their connections are closed.
+/// Time that open calls get to finish after a stop, before their connections are closed.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Default of [`ServeOptions::handshake_timeout`].
 const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long the headers of a request over HTTP/1.1 may take, the silence before them included. More than the minute that often
-/// lies between two questions of one program, so that it need not connect anew for each.
+/// Timeout for the headers of an HTTP/1.1 request, including the idle time before them. It exceeds the common polling
+/// interval of one minute, so that a polling client need not reconnect for each request.
 const HEADERS_LIMIT: Duration = Duration::from_secs(75);
 
-/// Most that the headers of such a request may take, bytes: signed tokens are long.
+/// Maximum size in bytes of the headers of an HTTP/1.1 request. It leaves room for long JWTs.
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 
-/// Pause after a failed accept. Out of file descriptors, the next accept fails at once too, and would for ever.
+/// Backoff after a failed accept. Without it, the loop would spin while the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How connections are served.
+/// Settings for serving the connections of a listener.
 #[derive(Clone)]
 pub struct ServeOptions {
-    /// Certificates, for a listener that speaks TLS.
+    /// TLS configuration, or `None` for plaintext.
     pub tls: Option<ServerTls>,
-    /// Calls that one connection may have open; more wait at the client.
+    /// Maximum number of concurrent calls per connection. Further calls wait at the client.
     pub calls_max: u32,
-    /// Pings to clients; `None` sends none, and a client that vanished silently is never noticed.
+    /// Keepalive pings to clients. With `None`, the server never notices a client that disappears silently.
     pub keepalive: Option<Keepalive>,
-    /// Whether any received byte counts as the answer to a ping, which may wait behind data on a slow link.
+    /// Whether any received byte counts as a ping acknowledgement. On a slow link, the real one may queue behind data.
     pub counts_progress: bool,
     /// Time limit for the TLS handshake, and again for the first bytes after it. Default 5 s.
     pub handshake_timeout: Duration,
-    /// HTTP/2 flow-control window of one call, bytes. Default 1 MiB; a connection has four times as much.
+    /// HTTP/2 flow-control window per call, in bytes. Default 1 MiB. The connection window is four times as large.
     pub window_bytes: u32,
     /// Largest HTTP/2 frame accepted, 16 384 (default) to 16 777 215 bytes.
     pub max_frame_bytes: u32,
-    /// What answers requests over HTTP/1.1; `None` closes connections that bring them.
+    /// Router for HTTP/1.1 requests. With `None`, HTTP/1.1 connections are closed.
     pub http1: Option<axum::Router>,
-    /// Where the bytes of all connections are counted.
+    /// Counters for the bytes of all connections.
     pub traffic: Arc<Traffic>,
 }
 
@@ -81,10 +83,11 @@ impl Default for ServeOptions {
     }
 }
 
-/// Serves `app` on every connection of `listener` until `stop` holds `true`; then accepts no more, lets open calls end
-/// for [`SHUTDOWN_GRACE`], closes what is left and returns. A dropped `stop` sender means that no stop will come.
+/// Serves `app` on every connection of `listener` until `stop` becomes `true`. It then stops accepting, gives open
+/// calls [`SHUTDOWN_GRACE`] to finish, closes the remaining connections and returns. If the sender of `stop` is
+/// dropped, it serves forever.
 ///
-/// Dropping the future closes every connection at once.
+/// Dropping the future closes all connections immediately.
 pub async fn serve(
     listener: Listener,
     app: axum::Router,
@@ -96,7 +99,8 @@ pub async fn serve(
     connections.end().await;
 }
 
-/// As [`serve`], but gives the listener back, for somebody else to serve: whoever connects meanwhile waits for that one.
+/// Serves like [`serve`], but returns the listener so that another server can take it over. Clients that connect in
+/// between wait for that server.
 pub async fn serve_for_now(
     listener: Listener,
     app: axum::Router,
@@ -108,7 +112,7 @@ pub async fn serve_for_now(
     listener
 }
 
-/// Connections of a listener that accepts no more.
+/// The open connections of a listener that has stopped accepting.
 struct Connections {
     drain: Setter<bool>,
     open: mpsc::Sender<()>,
@@ -116,7 +120,7 @@ struct Connections {
 }
 
 impl Connections {
-    /// Lets open calls end for a while, and closes what is left.
+    /// Gives open calls the grace period to finish, then closes the remaining connections.
     async fn end(self) {
         let Connections {
             drain,
@@ -135,16 +139,16 @@ impl Connections {
     }
 }
 
-/// Serves every connection that comes before `stop`.
+/// Accepts and serves connections until `stop` becomes `true`.
 async fn accept(
     listener: &Listener,
     app: axum::Router,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
 ) -> Connections {
-    // The value tells connections to drain, and that its setter is gone, to close.
+    // Setting the value makes the connections drain. Dropping the setter makes them close.
     let (drain, draining) = watched(false);
-    // Each connection holds a sender, so that the end of all of them can be awaited.
+    // Each connection holds a sender, so the channel closes when the last connection ends.
     let (open, all_closed) = mpsc::channel::<()>(1);
     loop {
         tokio::select! {
@@ -159,7 +163,7 @@ async fn accept(
                         let _open = open;
                         match connection.await {
                             Ok(()) => {}
-                            // Whoever only looks whether the port is open says nothing at all.
+                            // A port check disconnects without sending anything, which deserves no warning.
                             Err(ConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
                                 tracing::warn!(%peer, %error, "rejected connection");
                             }
@@ -167,7 +171,7 @@ async fn accept(
                         }
                     });
                 }
-                // The client left while it waited in the queue.
+                // The client disconnected while it was in the accept queue.
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     tracing::warn!(address = %listener.local_addr(), %error, "accept failed");
@@ -183,14 +187,14 @@ async fn accept(
     }
 }
 
-/// Resolves when the stop signal holds `true`, now or later.
+/// Waits until `stop` is `true`. Never resolves if the sender is dropped first.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         std::future::pending().await
     }
 }
 
-/// Serves one client, behind a handshake if the listener speaks TLS.
+/// Serves one client connection, after a TLS handshake if the listener uses TLS.
 async fn serve_stream(
     stream: TcpStream,
     app: axum::Router,
@@ -204,7 +208,7 @@ async fn serve_stream(
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
-    // On the heap, or the task of every plain connection would have room for TLS too.
+    // Box the future, or the task of every plaintext connection would reserve memory for TLS too.
     Box::pin(serve_secured(stream, tls, app, options, drain)).await
 }
 
@@ -220,13 +224,13 @@ async fn serve_secured(
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
     };
-    // Who the certificate names goes with every request of the connection.
+    // Attach the CN of the client certificate to every request on the connection.
     let name = axum::Extension(name);
     options.http1 = options.http1.map(|http1| http1.layer(name.clone()));
     serve_connection(stream, app.layer(name), options, drain).await
 }
 
-/// Why a connection ended before its client closed it.
+/// The reason why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
     #[error("no TLS handshake in time")]
@@ -244,8 +248,8 @@ enum ConnectionError {
 /// Default of [`ServeOptions::window_bytes`].
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Size of a connection's window, in windows of one call. h2 also derives from it how many small messages may wait: some 8,000 by
-/// default, so that a client can renew thousands of leases in one go.
+/// Size of the connection's flow-control window, as a multiple of the window per call. h2 also derives from it how many
+/// small messages may be queued: about 8,000 by default, so that a client can renew thousands of leases at once.
 const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
@@ -257,7 +261,7 @@ async fn serve_connection(
     let begun = tokio::select! {
         biased;
         begun = FirstBytes::of(stream, options.handshake_timeout) => begun,
-        // Who has said nothing yet waits for nothing.
+        // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
     let (protocol, io) = begun.map_err(ConnectionError::Begin)?;
@@ -267,7 +271,7 @@ async fn serve_connection(
             let service = TowerToHyperService::new(app);
             let coalescing = Coalescing::default();
             let builder = http2_builder(&options, coalescing.clone());
-            // On the heap, or the task of every HTTP/1.1 connection would have room for it too.
+            // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
             let served = until_drained(connection.as_mut(), shut_down, drain);
@@ -305,7 +309,8 @@ fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder
     builder
 }
 
-/// Runs a connection to its end. Told to drain, it takes no more requests; once `drain`'s setter is gone, it is closed.
+/// Drives a connection until it ends. Once `drain` is `true`, the connection accepts no new requests. Once the setter
+/// of `drain` is dropped, the connection is closed.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),
@@ -322,7 +327,7 @@ async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     tokio::select! {
         biased;
         ended = connection.as_mut() => ended,
-        // Only the setter's end ends this.
+        // This resolves only when the setter is dropped.
         _ = drain.wait_for(|_| false) => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! Lets the owner of a client connection break it from outside.
+//! Lets the owner of a client connection abort it from outside.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -6,22 +6,22 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// A stream that fails from the moment its [`Knife`] is used.
+/// A stream that fails once its [`Knife`] has been triggered.
 ///
-/// The break is made here, in the bytes, because hyper hides the connection in a task of its own which outlives whatever
-/// else is dropped. Calls in flight then end as with any broken connection.
+/// The abort happens at the byte level, because hyper runs the connection in a separate task that outlives all other
+/// handles. Calls in flight then fail as they do on any broken connection.
 pub(super) struct Severable<S> {
     stream: S,
     knife: Option<oneshot::Receiver<()>>,
     severed: bool,
 }
 
-/// Breaks one [`Severable`] stream. Dropped unused, it leaves the stream whole.
+/// Handle that aborts one [`Severable`] stream. Dropping the handle does not affect the stream.
 pub(super) struct Knife(oneshot::Sender<()>);
 
 impl Knife {
     pub(super) fn sever(self) {
-        // The stream may be gone already; then there is nothing to break.
+        // The stream may already have been dropped, which leaves nothing to abort.
         let _ = self.0.send(());
     }
 }
@@ -37,7 +37,8 @@ impl<S> Severable<S> {
         (severable, Knife(sender))
     }
 
-    /// Asked before every read and write, since either may be the only one h2 waits for.
+    /// Returns an error if the stream was aborted. Called before every read and write, because h2 may be waiting for
+    /// only one of them.
     fn check(&mut self, cx: &mut Context<'_>) -> Result<()> {
         if let Some(knife) = &mut self.knife
             && let Poll::Ready(used) = Pin::new(knife).poll(cx)

@@ -1,5 +1,5 @@
-//! TLS for both ends of a connection, with ring, which is deterministic under simulation. Files are read again for every
-//! handshake, as etcd does, so that a renewed certificate needs no restart.
+//! TLS for clients and servers, based on ring, which is deterministic under simulation. As in etcd, the files are read
+//! again for every handshake, so that a renewed certificate needs no restart.
 
 use super::TlsRules;
 use rustls::client::WebPkiServerVerifier;
@@ -20,21 +20,22 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{PrintableStringRef, Utf8StringRef};
 
-/// What is spoken above TLS: by members and clients of gRPC, and by everybody else.
+/// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
+/// ALPN protocol id of HTTP/1.1, which all other clients use.
 const HTTP_1: &[u8] = b"http/1.1";
 
-/// Object identifier of a subject's common name.
+/// Object identifier of the common name (CN) in a certificate's subject.
 const COMMON_NAME: &str = "2.5.4.3";
 
-/// What cannot be used, and why; names files, and says nothing of their contents.
+/// An invalid TLS configuration. The message names the file and the reason, and never includes file contents.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct TlsError(String);
 
 fn wrong(path: &Path, cause: impl Display) -> TlsError {
     let cause = cause.to_string();
-    // The library's own words are about somebody else's certificate, and tell no way out.
+    // The message from rustls refers to a peer's certificate and suggests no fix.
     let cause = match cause.contains("UnsupportedCertVersion") {
         true => "X.509 version 1 is not supported; a certificate with extensions has version 3",
         false => &cause,
@@ -42,40 +43,40 @@ fn wrong(path: &Path, cause: impl Display) -> TlsError {
     TlsError(format!("{}: {cause}", path.display()))
 }
 
-/// The files of one side, all in PEM.
+/// Paths of the PEM files, and the protocol settings, for one side of a TLS connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate, with those between it and the authority behind it.
+    /// The certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The private key of the certificate.
     pub key: PathBuf,
-    /// Whom the other side's certificate must come from. A server without it asks for none.
+    /// The CA certificates that verify the other side. A server without them does not request a client certificate.
     pub authority: Option<PathBuf>,
-    /// What is spoken.
+    /// The allowed TLS versions and cipher suites.
     pub rules: TlsRules,
 }
 
-/// What the files of one side say.
+/// The parsed certificates, key and settings for one side of a TLS connection.
 struct Identity {
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     authority: Option<RootCertStore>,
     revoked: Revoked,
-    /// What errors name.
+    /// Path of the certificate file, for error messages.
     place: PathBuf,
     rules: TlsRules,
 }
 
-/// Certificates that their authority has taken back.
+/// Certificate revocation lists (CRLs).
 #[derive(Default)]
 struct Revoked {
     lists: Vec<CertificateRevocationListDer<'static>>,
-    /// What errors name.
+    /// Path of the CRL file, for error messages.
     place: PathBuf,
 }
 
 impl Revoked {
-    /// The lists in a file, in PEM, or one as it is.
+    /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
     fn read(path: &Path) -> Result<Revoked, TlsError> {
         let bytes = std::fs::read(path).map_err(|cause| wrong(path, cause))?;
         let read = CertificateRevocationListDer::pem_slice_iter(&bytes);
@@ -90,7 +91,7 @@ impl Revoked {
 }
 
 impl TlsFiles {
-    /// What the files say, and the revocation lists in `revoked`.
+    /// Reads the certificate, key and CA files, and the CRLs in the file `revoked`.
     fn read_all(&self, revoked: Option<&Path>) -> Result<Identity, TlsError> {
         let revoked = revoked.map(Revoked::read).transpose()?.unwrap_or_default();
         Ok(Identity {
@@ -134,7 +135,7 @@ impl Identity {
             Some(roots) => {
                 let roots = Arc::new(roots);
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-                // An authority that has taken nothing back need not say so.
+                // Accept certificates whose CA has no CRL.
                 let verifier = verifier
                     .with_crls(self.revoked.lists)
                     .allow_unknown_revocation_status();
@@ -150,7 +151,7 @@ impl Identity {
         Ok(config)
     }
 
-    /// `checks` says whether the server must have a certificate of the authority's.
+    /// Builds the client configuration. If `checks` is set, the server's certificate must be signed by the CA.
     fn client(self, checks: bool) -> Result<ClientConfig, TlsError> {
         let failed = |cause: &dyn Display| wrong(&self.place, cause);
         let builder = ClientConfig::builder_with_provider(self.provider()?)
@@ -181,7 +182,8 @@ impl Identity {
     }
 }
 
-/// Why certificates cannot be checked: because of the revocation lists of `revoked`, or of what else came from `place`.
+/// Converts an error from building a verifier. The message names the CRL file `revoked` for an invalid CRL, and the
+/// certificate file otherwise.
 fn unusable(cause: VerifierBuilderError, revoked: &Path, place: &Path) -> TlsError {
     match &cause {
         VerifierBuilderError::InvalidCrl(_) => wrong(
@@ -194,15 +196,15 @@ fn unusable(cause: VerifierBuilderError, revoked: &Path, place: &Path) -> TlsErr
     }
 }
 
-/// The same as [`TlsFiles`], of a simulation, which reads no files: the texts themselves.
+/// In-memory PEM data that replaces [`TlsFiles`] in a simulation, which reads no files.
 #[cfg(simulated)]
 #[derive(Clone, Copy)]
 pub struct TlsTexts {
     /// The certificate.
     pub certificate: &'static [u8],
-    /// Its private key.
+    /// The private key of the certificate.
     pub key: &'static [u8],
-    /// Whom the other side's certificate must come from.
+    /// The CA certificates that verify the other side.
     pub authority: &'static [u8],
 }
 
@@ -251,7 +253,7 @@ fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// Takes any certificate, if only the server has its key.
+/// A verifier that accepts any server certificate, provided that the server holds its private key.
 #[derive(Debug)]
 struct Anybody(Arc<CryptoProvider>);
 
@@ -292,10 +294,10 @@ impl ServerCertVerifier for Anybody {
     }
 }
 
-/// How a side is made of what its files say now.
+/// A function that builds a TLS configuration from the current contents of its files.
 type Make<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
-/// A side that is made anew for each connection, and what came of it when that last worked.
+/// A TLS configuration that is reloaded for every connection, with the last valid one as a fallback.
 struct Reloaded<C> {
     make: Make<C>,
     last: Mutex<Arc<C>>,
@@ -307,7 +309,8 @@ impl<C> Reloaded<C> {
         Ok(Reloaded { make, last })
     }
 
-    /// What the files say now; while they are being replaced, what they said before.
+    /// Reloads the configuration. Returns the last valid one if that fails, for example while the files are being
+    /// replaced.
     fn current(&self) -> Arc<C> {
         let made = (self.make)();
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -319,32 +322,33 @@ impl<C> Reloaded<C> {
     }
 }
 
-/// A listener's side; clones share it.
+/// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
 pub struct ServerTls(Arc<Reloaded<ServerConfig>>);
 
 impl ServerTls {
-    /// Reads the files.
+    /// Loads the configuration from `files`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load(files: TlsFiles) -> Result<ServerTls, TlsError> {
         ServerTls::load_checked(files, None)
     }
 
-    /// Reads the files, and refuses whom the revocation lists in the file `revoked` name.
+    /// Loads the configuration from `files`. The server rejects client certificates that are listed in the CRL file
+    /// `revoked`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ServerTls, TlsError> {
         let make = Box::new(move || files.read_all(revoked.as_deref())?.server());
         Reloaded::load(make).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
-    /// A simulated listener's.
+    /// Builds the configuration of a simulated listener from in-memory PEM data.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
     pub fn simulated(texts: TlsTexts) -> Result<ServerTls, TlsError> {
         let make = Box::new(move || texts.read()?.server());
@@ -359,32 +363,33 @@ impl ServerTls {
     }
 }
 
-/// A connecting side; clones share it.
+/// Client-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
 pub struct ClientTls(Arc<Reloaded<ClientConfig>>);
 
 impl ClientTls {
-    /// Reads the files.
+    /// Loads the configuration from `files`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load(files: TlsFiles) -> Result<ClientTls, TlsError> {
         ClientTls::load_checked(files, None)
     }
 
-    /// Reads the files, and calls no server that the revocation lists in the file `revoked` name.
+    /// Loads the configuration from `files`. The client rejects server certificates that are listed in the CRL file
+    /// `revoked`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ClientTls, TlsError> {
         let make = Box::new(move || files.read_all(revoked.as_deref())?.client(true));
         Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// The same for a client without a certificate of its own: servers must have one of `authority`'s.
+    /// Loads a configuration without a client certificate. Servers are verified against the CA file `authority`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn nameless(authority: PathBuf) -> Result<ClientTls, TlsError> {
         let make = Box::new(move || {
             let builder = ClientConfig::builder_with_provider(provider())
@@ -398,26 +403,29 @@ impl ClientTls {
         Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// The same for servers whose certificates prove nothing: nobody else can listen in, but anybody can be at the other end.
+    /// Loads a configuration that does not verify server certificates. The connection is encrypted, but the server is
+    /// not authenticated.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn believing_anybody(files: TlsFiles) -> Result<ClientTls, TlsError> {
         let make = Box::new(move || files.read()?.client(false));
         Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// A simulated client's, or that of a simulated member towards others.
+    /// Builds the configuration of a simulated client, or of a simulated member dialling its peers, from in-memory PEM
+    /// data.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
     pub fn simulated(texts: TlsTexts) -> Result<ClientTls, TlsError> {
         let make = Box::new(move || texts.read()?.client(true));
         Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// `address` is `host:port`; the server's certificate must be the host's.
+    /// Performs the client handshake. `address` is `host:port`, and the server's certificate must be valid for the
+    /// host.
     pub(super) async fn connect<S>(
         &self,
         address: &str,
@@ -434,11 +442,11 @@ impl ClientTls {
     }
 }
 
-/// The common name in a client's verified certificate, if it has one.
+/// The common name (CN) in a client's verified certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonName(pub String);
 
-/// Whom the certificate of a connection's client names.
+/// Returns the CN in the client's certificate, or `None` if there is no certificate or its CN is missing or empty.
 pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<CommonName> {
     let leaf = connection.peer_certificates()?.first()?;
     let certificate = x509_cert::Certificate::from_der(leaf).ok()?;
@@ -453,7 +461,7 @@ pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<Commo
             printable.map(|text| text.as_str().to_owned()).ok()
         })
     };
-    // Of several the last counts, as in Go.
+    // If there are several CNs, use the last one, as Go does.
     let name = name.map(text).next_back().flatten();
     name.filter(|name| !name.is_empty()).map(CommonName)
 }

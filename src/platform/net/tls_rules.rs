@@ -1,30 +1,31 @@
-//! Which versions and cipher suites of TLS are spoken, where somebody wants fewer.
+//! Optional restrictions on TLS versions and cipher suites.
 
 use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::sync::Arc;
 
-/// What is spoken. The default is all that there is, which is nothing weak.
+/// The allowed TLS versions and cipher suites. The default allows everything that rustls supports, none of which is
+/// weak.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsRules {
-    /// Not version 1.2.
+    /// Whether TLS 1.2 is disabled.
     pub without_1_2: bool,
-    /// Not version 1.3.
+    /// Whether TLS 1.3 is disabled.
     pub without_1_3: bool,
-    /// The suites of version 1.2, by the names that the standards give them; none for all. Those of 1.3 are always spoken, as in
-    /// Go.
+    /// The allowed TLS 1.2 cipher suites, by their standard names. An empty list allows all of them. As in Go, the TLS
+    /// 1.3 suites are always allowed.
     pub suites: Vec<String>,
 }
 
 impl TlsRules {
-    /// Whether `provider` has any of the suites, if there are some.
+    /// Returns whether the list of suites is empty or `provider` supports at least one of them.
     pub(super) fn fits(&self, provider: &CryptoProvider) -> bool {
         let known = |suite: &SupportedCipherSuite| self.names(suite);
         self.suites.is_empty() || provider.cipher_suites.iter().any(known)
     }
 
-    /// `provider` with what is spoken.
+    /// Returns a copy of `provider` with only the allowed cipher suites.
     pub(super) fn narrow(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
         let mut narrow = provider.clone();
         if !self.suites.is_empty() {
@@ -42,13 +43,13 @@ impl TlsRules {
     }
 
     fn names(&self, suite: &SupportedCipherSuite) -> bool {
-        // This library alone has the version in the names of 1.3.
+        // Only rustls prefixes the names of TLS 1.3 suites with `TLS13_`.
         let name = suite
             .suite()
             .as_str()
             .unwrap_or_default()
             .replace("TLS13_", "TLS_");
-        // Go has names without the hash as well.
+        // Go also accepts names without the hash suffix.
         let is_it = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
         self.suites.iter().any(is_it)
     }

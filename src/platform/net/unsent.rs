@@ -1,19 +1,19 @@
-//! Tells a call that certainly did not happen from one that may have.
+//! Distinguishes a failed call that was definitely not sent from one that may have been executed.
 
 use std::sync::Arc;
 use tonic::Status;
 
-/// How the message of a status begins whose request never left this process.
+/// Prefix of the status message for a request that never left this process.
 pub const UNSENT: &str = "not sent: ";
 
-/// True when the request certainly reached no server, so that repeating it cannot execute it twice. False means that it
-/// may have been executed, whatever the code says.
+/// Returns whether the request definitely reached no server, so that a retry cannot execute it twice. If this is false,
+/// the request may have been executed, regardless of the status code.
 pub fn is_unsent(status: &Status) -> bool {
-    // Decided by a mark that no server can put into its answer, not by the text.
+    // Check the error source, which a server cannot forge, rather than the message.
     std::error::Error::source(status).is_some_and(|source| source.is::<Mark>())
 }
 
-/// The same status, marked as never sent.
+/// Returns a copy of `status` that is marked as never sent.
 pub(super) fn unsent(status: &Status) -> Status {
     let mut marked = Status::new(status.code(), format!("{UNSENT}{}", status.message()));
     marked.set_source(Arc::new(Mark));

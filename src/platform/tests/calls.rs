@@ -1,4 +1,4 @@
-//! All kinds of calls on a network that works, or nearly.
+//! Tests of unary and streaming calls on a healthy or slightly lossy network.
 
 use super::probe::{ProbeClient, item};
 use super::world::{PINGS, World, channel, client, simulate, sleep_ms};
@@ -16,7 +16,7 @@ fn every_kind_of_call_works_and_keeps_order_on_a_lossy_network() {
             let mut client = client(None);
 
             let echoed = loop {
-                // A lost packet while connecting is a refused connection.
+                // A packet lost while connecting appears as a refused connection.
                 match client.echo(item(7, 0)).await {
                     Ok(answer) => break answer.into_inner(),
                     Err(status) => assert!(crate::platform::is_unsent(&status), "{status}"),
@@ -97,7 +97,7 @@ fn same_seed_gives_the_same_run_and_another_seed_another() {
             let _world = World::new(Some(PINGS)).await;
             let mut client = client(Some(PINGS));
             for number in 0..100 {
-                // Refusals are part of the run.
+                // Refused connections are an expected part of the run.
                 let _ = client.echo(item(number, 3)).await;
             }
             (start.elapsed(), NetSim::current().stat().msg_count)

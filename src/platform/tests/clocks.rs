@@ -1,4 +1,4 @@
-//! Clocks that are wrong on purpose.
+//! Tests of simulated clock offset and drift.
 
 use super::world::{simulate, sleep_ms};
 use crate::platform::{Clock, SimClock};

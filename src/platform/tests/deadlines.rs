@@ -1,4 +1,4 @@
-//! Deadlines on both sides, and what a timeout says about execution.
+//! Tests of client and server deadlines, and of whether a timed-out call may have been executed.
 
 use super::probe::{Probe, item};
 use super::world::{Fault, World, client, simulate, sleep_ms};
@@ -61,7 +61,8 @@ fn server_ends_a_call_at_its_deadline_by_itself() {
     use tower::Service;
     simulate(1, 0.0, || async {
         let probe = Probe::default();
-        // Straight into the router: no client is there to enforce anything. Five bytes of frame head and field 2, 60 000.
+        // Call the router directly, so that no client enforces the deadline. The body is the 5-byte gRPC prefix and
+        // field 2 (`delay_ms`) = 60 000.
         let body: &'static [u8] = &[0, 0, 0, 0, 4, 0x10, 0xe0, 0xd4, 0x03];
         let request = http::Request::post("/gatehousetest.Probe/Echo")
             .header("content-type", "application/grpc")

@@ -1,4 +1,4 @@
-//! What can be wrong with a simulated disk besides a power cut.
+//! Tests of simulated disk faults other than power cuts.
 
 use super::world::simulate;
 use crate::platform::{Backend, Disk, DiskOperation, SimDisk};
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 const BLOCK: usize = 4_096;
 
-/// Opens a disk that holds a block of sevens, durably.
+/// Opens a disk and durably writes one block filled with the byte 7.
 async fn one_block(sim: &SimDisk) -> (Disk, Backend) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
@@ -61,7 +61,7 @@ fn what_a_failed_sync_was_to_keep_is_kept_in_part_and_never_more() {
             let failed = backend.sync_data().unwrap_err();
             assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
             assert_eq!(content(&backend)[..1_024], [1; 1_024], "memory has it");
-            // The next sync says that all is well, and keeps nothing more.
+            // The next sync succeeds but does not persist the lost sectors.
             backend.sync_data().unwrap();
             disk.barrier().await.unwrap();
             sim.crash();
@@ -124,7 +124,7 @@ fn rot_changes_what_was_written_and_survives_a_crash() {
         assert_eq!(sim.rot(3), 0, "there is nothing to rot");
         assert!(!sim.is_rotten());
         let (disk, backend) = one_block(&sim).await;
-        // A hole takes no space, so nothing in it can rot.
+        // A hole has no allocated blocks, so it cannot be corrupted.
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.sync_data().unwrap();
         disk.barrier().await.unwrap();

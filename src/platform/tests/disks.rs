@@ -1,4 +1,4 @@
-//! What the simulated disk promises, without a database.
+//! Tests of the simulated disk's durability guarantees, without a database on top.
 
 use super::world::simulate;
 use crate::platform::{Backend, Disk, SimDisk};
@@ -14,12 +14,13 @@ fn byte(backend: &Backend, block: u64) -> u8 {
     out[0]
 }
 
-/// Block 0 comes behind a head, since a disk that begins with zeros counts as a database in the making.
+/// Returns the offset of a test block. Block 0 follows a header, because a disk that starts with zeros counts as an
+/// interrupted creation.
 fn offset(block: u64) -> u64 {
     (block + 1) * BLOCK as u64
 }
 
-/// Opens a disk of four blocks of zeros, which are durable.
+/// Opens a disk with a header and four zeroed blocks, all durable.
 async fn four_blocks(sim: &SimDisk) -> (Disk, Backend) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();

@@ -1,4 +1,4 @@
-//! Calls over kill, restart, partition and pause.
+//! Tests of calls while the server is killed, restarted, partitioned or paused.
 
 use super::probe::{ProbeClient, item};
 use super::world::{Fault, NOTICED, PINGS, World, channel, client, simulate, sleep_ms};

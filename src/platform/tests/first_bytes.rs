@@ -1,4 +1,4 @@
-//! Connections that do not begin to speak HTTP/2, or do so in an odd way.
+//! Tests of connections that never send the HTTP/2 preface, or that send an unusual first request.
 
 use super::probe::item;
 use super::world::{ADDRESS, World, client, simulate, sleep_ms};
@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Connects, sends one row of bytes after each pause of a second, and returns how long the server kept the connection.
+/// Connects, sends the chunks in `rows` one second apart, and returns the time until the server closed the connection.
 async fn closed_after(rows: &[&[u8]]) -> Duration {
     let start = Instant::now();
     let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
@@ -17,7 +17,7 @@ async fn closed_after(rows: &[&[u8]]) -> Duration {
         sleep_ms(1_000).await;
     }
     let mut answer = Vec::new();
-    // Reset or end of stream: either way it is closed.
+    // Both a reset and an end of stream mean that the connection is closed.
     let _ = stream.read_to_end(&mut answer).await;
     start.elapsed()
 }
@@ -58,7 +58,7 @@ fn connection_that_has_spoken_may_be_silent() {
     });
 }
 
-/// A request in one frame without a body, on this stream.
+/// Builds a HEADERS frame for a request without a body on the given stream.
 fn request(stream: u8, headers: &[u8]) -> Vec<u8> {
     let length = u8::try_from(headers.len()).unwrap();
     [&[0, 0, length, 1, 5, 0, 0, 0, stream], headers].concat()
@@ -70,7 +70,8 @@ fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
         let _world = World::new(None).await;
         let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-        // POST, http, a path, and `http://127.0.0.1:2379` in Huffman's code; then that again, by its number.
+        // POST, http, a path, and the Huffman-coded authority `http://127.0.0.1:2379`. The second request refers to it
+        // by its HPACK index.
         let url = b"\x9d\x29\xae\xe3\x0c\x04\x4e\xae\x05\xc0\xb8\x6e\x09\x97\x5f";
         let first = request(1, &[&b"\x83\x86\x04\x02/a\x41\x8f"[..], url].concat());
         let second = request(3, b"\x83\x86\x04\x02/a\xbe");
@@ -85,12 +86,12 @@ fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
             let [_, middle, low, kind, .., id] = header;
             let mut payload = vec![0; usize::from(middle) << 8 | usize::from(low)];
             stream.read_exact(&mut payload).await.unwrap();
-            // Settings and windows are the connection's.
+            // Skip SETTINGS and WINDOW_UPDATE frames, which use stream 0.
             if id > 0 {
                 answered.push((id, kind));
             }
         }
-        // Two calls of one connection end in any order.
+        // The two responses may arrive in either order.
         answered.sort_unstable();
         const HEADERS: u8 = 1;
         assert_eq!(answered, [(1, HEADERS), (3, HEADERS)]);

@@ -1,4 +1,4 @@
-//! The real build: one call over a real socket, and the errors of real ports and files.
+//! Tests for the real build: calls over a loopback socket, and errors from real ports and files.
 
 use super::probe::{Probe, ProbeClient, item};
 use crate::platform::{

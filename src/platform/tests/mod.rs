@@ -1,4 +1,5 @@
-//! Stories about the transport and the disk: on simulated ones in a simulation build, on real ones in a real build.
+//! Tests of the transport and the disk. The simulation build tests the simulated ones, and the real build the real
+//! ones.
 
 mod probe;
 

@@ -1,4 +1,4 @@
-//! The service that the stories call.
+//! The gRPC service that the transport tests call.
 
 use crate::pb::gatehousetest as pb;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status, Streaming};
 pub(super) use pb::Item;
 pub(super) use pb::probe_client::ProbeClient;
 
-/// What the server saw; clones share it.
+/// Test service that counts its started, finished and cancelled handlers. Clones share the counters.
 #[derive(Clone, Default)]
 pub(super) struct Probe(Arc<Counts>);
 
@@ -22,17 +22,17 @@ struct Counts {
 }
 
 impl Probe {
-    /// Echo and Exchange calls whose handler began.
+    /// Returns the number of handlers that have started.
     pub(super) fn started(&self) -> u64 {
         self.0.started.load(Relaxed)
     }
 
-    /// Those that ran to their end.
+    /// Returns the number of handlers that ran to completion.
     pub(super) fn finished(&self) -> u64 {
         self.0.finished.load(Relaxed)
     }
 
-    /// Those dropped before.
+    /// Returns the number of handlers that were dropped before completion.
     pub(super) fn abandoned(&self) -> u64 {
         self.0.abandoned.load(Relaxed)
     }
@@ -53,7 +53,7 @@ impl Probe {
     }
 }
 
-/// Notices when a handler is dropped half-way.
+/// Guard that counts a handler as finished or abandoned when it is dropped.
 struct Running {
     counts: Arc<Counts>,
     finished: bool,
@@ -135,7 +135,7 @@ impl pb::probe_server::Probe for Probe {
     }
 }
 
-/// A request numbered `number` that the server thinks about for `delay_ms`.
+/// Builds a request with the given `number`, which the server delays by `delay_ms`.
 pub(super) fn item(number: u64, delay_ms: u64) -> Item {
     Item {
         number,

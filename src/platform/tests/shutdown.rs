@@ -1,4 +1,4 @@
-//! Graceful shutdown: open calls end, later calls find the next server.
+//! Tests of graceful shutdown: open calls finish, and later calls reach the next server.
 
 use super::probe::item;
 use super::world::{World, client, simulate, sleep_ms};
@@ -60,8 +60,8 @@ fn call_that_does_not_end_is_cut_after_the_grace() {
 
 #[test]
 fn call_made_while_the_server_stops_is_never_lost_without_a_word() {
-    // Calls at every moment around the stop: each is answered, or certainly unsent, or said to be perhaps executed; and
-    // those answered and those perhaps executed are all the server began.
+    // Start calls at many points around the stop. Each one succeeds, is reported as unsent, or has an unknown outcome.
+    // The server must have started all successful calls, and none of the unsent ones.
     let mut retried_or_refused = 0;
     for seed in 0..20 {
         retried_or_refused += simulate(seed, 0.0, move || async move {

@@ -1,4 +1,4 @@
-//! Where a test's story is told: a simulation of its own.
+//! Runs the body of a test in its own simulation.
 
 use madsim::Config;
 use madsim::runtime::Runtime;
@@ -6,14 +6,17 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Virtual time after which a story counts as hanging.
+/// Virtual time after which a test counts as hung.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// A story without its type. The runtime, its tasks and threads would otherwise be compiled once for each test.
+/// A type-erased test future. Without the erasure, the runtime, its tasks and threads would be compiled once per test.
 type Story = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs `story` in a simulation of its own: a fresh thread, since a thread's earlier seed would leave traces. With
-/// `machine`, a name and an address, the story is told there; the main machine has no address.
+/// Runs `story` in a new simulation and returns its result. It uses a fresh thread, because an earlier seed would leave
+/// state on the current one.
+///
+/// If `machine` gives a name and an IP address, the test runs on such a node. Otherwise it runs on the main node, which
+/// has no address.
 pub(crate) fn simulate<T, Fut>(
     seed: u64,
     config: Config,

@@ -1,5 +1,5 @@
-//! redb on a disk whose power fails at any moment: nothing acknowledged is lost, nothing is invented, and the database
-//! always opens.
+//! Crash test of redb with power cuts at random times. No acknowledged row may be lost, no unwritten row may appear,
+//! and the database must always reopen.
 
 use super::world::simulate;
 use crate::platform::seeded::Seeded;
@@ -12,24 +12,24 @@ const ROWS: TableDefinition<u64, &[u8]> = TableDefinition::new("rows");
 const BOOTS: u64 = 4;
 const COMMITS_MAX: u64 = 40;
 
-/// When a row counts as acknowledged.
+/// The point at which the test treats a row as acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Acknowledge {
     AfterTheBarrier,
-    /// The mistake that the torture must notice.
+    /// A deliberate bug that the test must detect.
     BeforeTheBarrier,
 }
 
-/// What the world outside has been promised.
+/// The rows that the database must, or may, contain after a crash.
 #[derive(Default)]
 struct Promises {
     acknowledged: BTreeMap<u64, Vec<u8>>,
-    /// Committed and not acknowledged, in order.
+    /// Rows whose commit has started but which are not acknowledged yet, in commit order.
     in_flight: Vec<(u64, Vec<u8>)>,
     next_row: u64,
 }
 
-/// What one run saw.
+/// Statistics of one run of the crash test.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Outcome {
     acknowledged: usize,
@@ -44,7 +44,7 @@ impl Promises {
         self.acknowledged.extend(self.in_flight.drain(..));
     }
 
-    /// Compares the database with the promises, then takes what it holds as the truth.
+    /// Checks the recovered `rows` against the expected ones, then adopts them as the new baseline.
     fn check(&mut self, rows: BTreeMap<u64, Vec<u8>>, outcome: &mut Outcome) {
         for (row, data) in &self.acknowledged {
             match rows.get(row) {
@@ -93,7 +93,7 @@ fn commit(database: &Database, row: u64, data: &[u8]) -> Result<(), redb::Error>
     Ok(())
 }
 
-/// Writes until the power fails.
+/// Commits rows until the power fails, for at most `COMMITS_MAX` rounds.
 async fn write_rows(
     database: &Database,
     disk: &Disk,
@@ -102,7 +102,7 @@ async fn write_rows(
     acknowledge: Acknowledge,
 ) {
     for _ in 0..COMMITS_MAX {
-        // A barrier may serve several commits.
+        // One barrier may cover several commits.
         for _ in 0..=chance.below(3) {
             let size = 16 + chance.below(3_000);
             let data: Vec<u8> = (0..size).map(|_| chance.next().to_le_bytes()[0]).collect();
@@ -136,7 +136,7 @@ async fn torture(seed: u64, acknowledge: Acknowledge) -> Outcome {
         if boot == BOOTS {
             break;
         }
-        // The power fails within a commit, or while a barrier waits.
+        // Cut the power either during a commit or while a barrier is waiting.
         let crash = if chance.coin() {
             sim.set_fuse(Some(chance.below(300)));
             None

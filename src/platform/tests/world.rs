@@ -1,4 +1,4 @@
-//! A simulated world of one server and one client.
+//! Test fixture: a simulated network with one server and one client.
 
 use super::probe::{Probe, ProbeClient};
 use crate::platform::{Channel, ChannelOptions, Keepalive, ServeOptions, bind, serve};
@@ -8,19 +8,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Where the server listens.
+/// Listen address of the test server.
 pub(super) const ADDRESS: &str = "10.0.0.1:2379";
 
-/// Pings of the stories that need them.
+/// Keepalive settings for the tests that use pings.
 pub(super) const PINGS: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_millis(500),
 };
 
-/// By when pings must have noticed a broken connection: both halves and some latency.
+/// Time within which keepalive must detect a broken connection: interval plus timeout plus some latency.
 pub(super) const NOTICED: Duration = Duration::from_millis(1_100);
 
-/// Runs `story` in a simulation whose network loses this share of all packets.
+/// Runs `story` in a simulation whose network drops the fraction `loss` of all packets.
 pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, story: F) -> T
 where
     T: Send + 'static,
@@ -30,16 +30,16 @@ where
     let mut config = madsim::Config::default();
     config.net.packet_loss_rate = loss;
     config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(10);
-    // The main machine has no address, so the story is told on the client's.
+    // The main node has no address, so run the test on a client node.
     super::simulate(seed, config, Some(("client", "10.0.0.9")), story)
 }
 
-/// One server, whose faults the story controls, and what its probe saw.
+/// A simulated server that a test can kill, restart and partition, with the counters of its probe service.
 pub(super) struct World {
     pub(super) probe: Probe,
     pub(super) server: NodeHandle,
     stop: watch::Sender<bool>,
-    /// How often the server's accept loop has returned.
+    /// Number of times that the server's accept loop has returned.
     stopped: watch::Receiver<u64>,
 }
 
@@ -84,7 +84,7 @@ impl World {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
-    /// Stops the server gracefully, waits for it and lets it listen again. Returns how long it took to stop.
+    /// Stops the server gracefully, waits for it, and starts it again. Returns how long the stop took.
     pub(super) async fn stop_and_listen_again(&mut self) -> Duration {
         let start = tokio::time::Instant::now();
         self.stopped.mark_unchanged();
@@ -117,7 +117,7 @@ impl World {
     }
 }
 
-/// What silences the server without closing anything.
+/// A fault that makes the server unreachable without closing any connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
     Partition,
@@ -152,7 +152,7 @@ async fn run_server(
     }
 }
 
-/// A channel to the server.
+/// Creates a channel to the test server.
 pub(super) fn channel(keepalive: Option<Keepalive>) -> Channel {
     let options = ChannelOptions {
         keepalive,
@@ -161,7 +161,7 @@ pub(super) fn channel(keepalive: Option<Keepalive>) -> Channel {
     Channel::new(ADDRESS, options)
 }
 
-/// A client with a channel of its own.
+/// Creates a client with its own channel to the test server.
 pub(super) fn client(keepalive: Option<Keepalive>) -> ProbeClient<Channel> {
     ProbeClient::new(channel(keepalive))
 }

@@ -1,17 +1,17 @@
-//! What time it is, for everyone who asks.
+//! The clock from which the server reads monotonic and wall-clock time.
 
 use std::time::{Duration, Instant, SystemTime};
 
 #[cfg(simulated)]
 use super::SimClock;
 
-/// A time of day as RFC 3339 has it; `nanos` are those since 1970.
+/// Formats `nanos`, a time in nanoseconds since the Unix epoch, as RFC 3339.
 pub fn rfc3339(nanos: i64) -> String {
     let since = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
     humantime::format_rfc3339_nanos(SystemTime::UNIX_EPOCH + since).to_string()
 }
 
-/// One member's clock, from its start on; clones agree.
+/// The clock of one member, created when the member starts. Clones show the same time.
 #[derive(Clone, Debug)]
 pub struct Clock {
     start: Start,
@@ -28,14 +28,15 @@ enum Start {
 }
 
 impl Clock {
-    /// The machine's clock; in a simulation, exact virtual time. The member starts now.
+    /// Returns the system clock, which shows exact virtual time in a simulation. Its monotonic time starts at zero.
     pub fn system() -> Clock {
         Clock {
             start: Start::System(Instant::now()),
         }
     }
 
-    /// A member's own clock, wrong as its handle says. The member starts now; the handle survives restarts.
+    /// Returns a clock with the offset and drift of `clock`. Its monotonic time starts at zero, while `clock` itself
+    /// survives restarts.
     #[cfg(simulated)]
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();
@@ -44,7 +45,7 @@ impl Clock {
         }
     }
 
-    /// Time since the member started. Never goes back.
+    /// Returns the monotonic time since the member started.
     pub fn mono(&self) -> Duration {
         match &self.start {
             Start::System(start) => start.elapsed(),
@@ -53,13 +54,14 @@ impl Clock {
         }
     }
 
-    /// The time of day in whole seconds since 1970, 0 before.
+    /// Returns the wall-clock time in whole seconds since the Unix epoch, or 0 for an earlier time.
     pub fn unix_seconds(&self) -> u64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| since.as_secs())
     }
 
-    /// The time of day in nanoseconds since 1970, 0 before and for ever the same after 2262.
+    /// Returns the wall-clock time in nanoseconds since the Unix epoch. The result is 0 for an earlier time and
+    /// saturates in the year 2262.
     pub fn unix_nanos(&self) -> i64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| {
@@ -67,7 +69,8 @@ impl Clock {
         })
     }
 
-    /// The time of day, which may jump either way: for what leaves the process (tokens, certificates), never for measuring.
+    /// Returns the wall-clock time, which may jump in either direction. Use it for timestamps that leave the process
+    /// (tokens, certificates), never to measure durations.
     pub fn wall(&self) -> SystemTime {
         match &self.start {
             Start::System(_) => SystemTime::now(),

@@ -1,17 +1,18 @@
-//! A simulated member's clock, which the simulation can set wrong and make run fast or slow.
+//! The clock of a simulated member, to which the simulation can add an offset and drift.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 const PPM: i128 = 1_000_000;
 
-/// The handle the simulation turns; clones share the clock, which survives restarts of its member. Exact at first.
+/// Handle through which the simulation controls a member's clock. The clock starts out exact and survives restarts of
+/// the member. Clones refer to the same clock.
 #[derive(Clone, Debug, Default)]
 pub struct SimClock(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The last moment the rate changed; set by the first use, which must be inside the simulation.
+    /// The point at which the drift last changed. It is set on first use, which must happen inside the simulation.
     anchor: Option<Anchor>,
     offset_ms: i64,
     drift_ppm: i64,
@@ -19,28 +20,28 @@ struct State {
 
 #[derive(Clone, Copy, Debug)]
 struct Anchor {
-    /// Exact time at the anchor.
+    /// True (virtual) time at the anchor.
     exact: Instant,
     /// This clock's elapsed time at the anchor.
     elapsed: Duration,
-    /// Exact time of day when the clock began.
+    /// True wall-clock time at the clock's first use.
     began: SystemTime,
 }
 
 impl SimClock {
-    /// An exact clock.
+    /// Creates a clock without offset or drift.
     pub fn new() -> SimClock {
         SimClock::default()
     }
 
-    /// Shifts the time of day by so many milliseconds from now on, instead of the shift before. A jump, seen by
-    /// [`super::Clock::wall`] only.
+    /// Sets the offset of the wall clock in milliseconds, replacing the previous offset. Only [`super::Clock::wall`]
+    /// sees the jump.
     pub fn set_offset_ms(&self, offset_ms: i64) {
         self.state().offset_ms = offset_ms;
     }
 
-    /// Runs fast (positive) or slow from now on, in millionths. At -1 000 000 and below it stands still, as no clock runs
-    /// backwards.
+    /// Sets the drift in parts per million; positive values make the clock run fast. At -1 000 000 and below the clock
+    /// stops, because it never runs backwards.
     pub fn set_drift_ppm(&self, drift_ppm: i64) {
         let mut state = self.state();
         if let Some(anchor) = state.anchor {
@@ -55,7 +56,7 @@ impl SimClock {
         state.drift_ppm = drift_ppm;
     }
 
-    /// How far the time of day is ahead of the true one now, microseconds, and how much too fast it runs, millionths.
+    /// Returns how far the wall clock is ahead of the true time, in microseconds, and its drift in parts per million.
     pub fn error(&self) -> (i64, i64) {
         let (shown, exact) = (self.wall(), SystemTime::now());
         let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
@@ -66,7 +67,7 @@ impl SimClock {
         (ahead, self.state().drift_ppm)
     }
 
-    /// This clock's time since its first use.
+    /// Returns the time that has elapsed on this clock since its first use.
     pub(super) fn elapsed(&self) -> Duration {
         let mut state = self.state();
         let now = Instant::now();
@@ -92,7 +93,7 @@ impl SimClock {
         } else {
             exact.checked_add(shift)
         };
-        // A shift beyond what the type can hold is a mistake of the plan; the epoch is as wrong as any other time.
+        // An offset that overflows is an error in the plan. The Unix epoch serves as well as any other wrong time.
         shifted.unwrap_or(SystemTime::UNIX_EPOCH)
     }
 
@@ -105,7 +106,7 @@ fn elapsed_at(anchor: Anchor, drift_ppm: i64, now: Instant) -> Duration {
     let exact = now.saturating_duration_since(anchor.exact);
     let nanos = i128::try_from(exact.as_nanos()).unwrap_or(i128::MAX / (2 * PPM));
     let local = nanos.saturating_mul(PPM + i128::from(drift_ppm)) / PPM;
-    // Never backwards, and at most the 584 years that fit.
+    // Clamp the result between zero and the 584 years that fit in `u64` nanoseconds.
     let local = u64::try_from(local.max(0)).unwrap_or(u64::MAX);
     anchor.elapsed.saturating_add(Duration::from_nanos(local))
 }

@@ -1,20 +1,20 @@
-//! A sleep that is polled often.
+//! A sleep future that is cheap to poll repeatedly.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Tokio's sleep with one timer for its deadline. The simulated one starts another timer each time it is polled, and connections
-/// and the event loop poll theirs with every message.
+/// A wrapper for tokio's sleep that registers only one timer per deadline. The simulated sleep registers a new timer on
+/// every poll, and connections and the event loop poll theirs for every message.
 pub(crate) struct Sleep {
     inner: Pin<Box<tokio::time::Sleep>>,
-    /// The task that a simulated timer will wake at the deadline.
+    /// The waker for which a simulated timer is already registered.
     waiting: Option<Waker>,
 }
 
 impl Sleep {
-    /// Ends after `duration`.
+    /// Creates a sleep that completes after `duration`.
     pub(crate) fn new(duration: Duration) -> Sleep {
         let inner = Box::pin(tokio::time::sleep(duration));
         Sleep {
@@ -23,7 +23,7 @@ impl Sleep {
         }
     }
 
-    /// Ends at `deadline` instead.
+    /// Moves the completion time to `deadline`.
     pub(crate) fn reset(&mut self, deadline: Instant) {
         self.waiting = None;
         self.inner.as_mut().reset(deadline);

@@ -1,13 +1,13 @@
-//! Keys that stand below another one, and the flags that they are.
+//! Nested blocks of the configuration file, and the flags that their keys map to.
 
-/// A key with others below it.
+/// A top-level key of the configuration file that contains nested keys, such as `peer-transport-security`.
 pub(super) struct Block {
     key: &'static str,
-    /// Each key below it, with its flag.
+    /// Pairs of a nested key and the flag that it sets.
     flags: &'static [(&'static str, &'static str)],
 }
 
-/// What another block has as well is looked for in the first one.
+/// All nested blocks. If two blocks have the same flag, error messages name the first.
 const BLOCKS: [Block; 4] = [
     Block {
         key: "peer-transport-security",
@@ -41,7 +41,7 @@ const BLOCKS: [Block; 4] = [
             ("auto-tls", "auto-tls"),
             ("ca-file", "ca-file"),
             ("crl-file", "client-crl-file"),
-            // Etcd has no flags for these two.
+            // etcd has no flags for these two keys.
             ("allowed-cn", "client-cert-allowed-hostname"),
             ("allowed-hostname", "client-cert-allowed-hostname"),
             (
@@ -66,19 +66,21 @@ const BLOCKS: [Block; 4] = [
     },
 ];
 
-/// The block that begins with `key`.
+/// Returns the block with the top-level key `key`.
 pub(super) fn find(key: &str) -> Option<&'static Block> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
-/// The block below which the flag `name` must stand, as etcd reads it nowhere else.
+/// Returns the key of the block in which the flag `name` must be nested. etcd does not read such a flag at the top
+/// level.
 pub(super) fn home(name: &str) -> Option<&'static str> {
     let has_it = |block: &&Block| block.flags.iter().any(|(_, flag)| *flag == name);
     BLOCKS.iter().find(has_it).map(|block| block.key)
 }
 
 impl Block {
-    /// The flag that `key` is here; guides also give the flag's own name.
+    /// Returns the flag that `key` sets in this block. The flag's own name is also accepted as a key, because some
+    /// guides use it.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {
         let is_meant = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
         let known = self.flags.iter().find(is_meant);

@@ -1,4 +1,4 @@
-//! `--config-file`: etcd's YAML, whose keys are the names of flags. Certificates have blocks of their own.
+//! Reads `--config-file`, etcd's YAML configuration. Its keys are flag names, and TLS settings are in nested blocks.
 
 mod blocks;
 #[cfg(test)]
@@ -11,10 +11,10 @@ use crate::args::table::{self, Flag, Value};
 use std::path::Path;
 use yaml::{Content, Entry, Place};
 
-/// What the file at `path` says.
+/// Reads the flag values from the configuration file at `path`.
 ///
 /// # Errors
-/// What is wrong, with line and column where there are some.
+/// Returns a message that describes the problem, with line and column if they are known.
 pub(crate) fn read(path: &Path) -> Result<Vec<Given>, String> {
     let text = text::read(path)?;
     let file = File(path.display().to_string().escape_debug().to_string());
@@ -39,7 +39,8 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Given>, String> {
     Ok(given)
 }
 
-/// Where clients are told to connect if the file does not say so: etcd asks for that on the command line alone.
+/// Returns the default for `advertise-client-urls` if the file sets only `listen-client-urls`. etcd requires both flags
+/// together only on the command line.
 fn advertised(given: &[Given]) -> Option<Given> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listened, name) = (find("listen-client-urls")?, "advertise-client-urls");
@@ -54,7 +55,7 @@ fn advertised(given: &[Given]) -> Option<Given> {
     })
 }
 
-/// What errors name.
+/// Path of the configuration file, escaped for use in error messages.
 struct File(String);
 
 impl File {
@@ -67,7 +68,8 @@ impl File {
         Source::File { path, line, column }
     }
 
-    /// The flag that a key is which stands below no other.
+    /// Returns the flag name for a top-level key, or `None` if that flag is not allowed in a file. Fails for a key that
+    /// belongs in a block.
     fn flag<'e>(&self, entry: &'e Entry) -> Result<Option<&'e str>, String> {
         if let Some(block) = blocks::home(&entry.key) {
             let reason = format!("'{}' belongs below '{block}'", entry.key);
@@ -75,7 +77,7 @@ impl File {
         }
         Ok(match entry.key.as_str() {
             "config-file" | "version" => None,
-            // Etcd spells the key otherwise than the flag.
+            // etcd spells this key differently from its flag.
             "experimental-snapshot-catch-up-entries" => {
                 Some("experimental-snapshot-catchup-entries")
             }
@@ -83,7 +85,7 @@ impl File {
         })
     }
 
-    /// The value of `entry`, if it has one, for the flag `name`.
+    /// Converts `entry` to a value for the flag `name`. Returns `None` if the entry has no value.
     fn given(&self, entry: &Entry, name: Option<&str>) -> Result<Option<Given>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
@@ -108,12 +110,12 @@ impl File {
     }
 }
 
-/// `text` as it would be typed.
+/// Converts a YAML value to the form that the flag has on the command line.
 fn spelled(flag: &Flag, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
         (Value::Switch, "yes" | "on") => "true".to_owned(),
         (Value::Switch, "no" | "off") => "false".to_owned(),
-        // Go counts nanoseconds.
+        // As in Go, a duration without a unit is in nanoseconds.
         (Value::Time, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
             format!("{number}ns")
         }

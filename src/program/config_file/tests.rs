@@ -1,9 +1,10 @@
-//! Files as people store them, and what they say.
+//! Tests of reading configuration files.
 
 use super::*;
 use tempfile::NamedTempFile;
 
-/// Flags with their values, or the error with `FILE` for the file's name.
+/// Reads `bytes` as a configuration file. Returns the flag names and values, or the error with the file's path replaced
+/// by `FILE`.
 fn read_bytes(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
@@ -70,7 +71,7 @@ fn keys_are_flags() {
             ("proxy", "off"),
         ],
     );
-    // A number of nanoseconds is what etcd wants, and a text what people write.
+    // etcd expects a number of nanoseconds, but users also write durations with units.
     says(
         "corrupt-check-time: 5000000000\ngrpc-keepalive-timeout: 1m\n",
         &[
@@ -208,7 +209,7 @@ fn what_is_wrong_is_named_with_its_place() {
             "name: &a b\ndata-dir: *a\n",
             "a value that stands elsewhere ('*name') is not supported (line 2, column 11 of FILE)",
         ),
-        // The library's own words.
+        // The following messages come from the YAML parser.
         (
             "socket-options:\n\treuse-port: true\n",
             "tabs disallowed within this context (block indentation) (line 2, column 2 of FILE)",

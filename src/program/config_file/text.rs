@@ -1,16 +1,16 @@
-//! The text of a file, in whatever encoding an editor has stored it.
+//! Reads a configuration file as text, in UTF-8 or UTF-16.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-/// Longest configuration file, bytes.
+/// Maximum size of a configuration file, in bytes.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// The file's text.
+/// Reads and decodes the file at `path`.
 ///
 /// # Errors
-/// Name the file.
+/// Returns a message that names the file if it is unreadable, too large or not valid text.
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let named = |reason: String| {
         let path = path.display().to_string();
@@ -28,7 +28,8 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     decode(&bytes).map_err(|reason| named(reason.to_owned()))
 }
 
-/// As YAML says it: a mark at the beginning tells, or the zero beside the first character.
+/// Detects the encoding as the YAML specification describes: by a byte order mark, or by the zero byte in the first
+/// character.
 fn decode(bytes: &[u8]) -> Result<String, &'static str> {
     match bytes {
         [0xFF, 0xFE, rest @ ..] => utf_16(rest, u16::from_le_bytes),

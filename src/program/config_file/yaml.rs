@@ -1,21 +1,21 @@
-//! The part of YAML that a configuration needs: keys with values, lists of values, and keys below keys.
+//! Parses the subset of YAML that a configuration file needs: scalars, lists of scalars and nested mappings.
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span};
 
-/// Keys below keys: as many levels as etcd's file has.
+/// Maximum nesting depth of mappings. etcd's configuration file has no more levels than this.
 const DEPTH_MAX: usize = 2;
 
-/// Where something stands, from 1 on.
+/// Line and column in a YAML file, both starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) line: usize,
     pub(super) column: usize,
 }
 
-/// What is wrong, and where.
+/// A YAML parse error: its location and its message.
 type Wrong = (Place, String);
 
-/// A key and what it says.
+/// A YAML key and its value, with the location of each.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) key: String,
@@ -24,7 +24,7 @@ pub(super) struct Entry {
     pub(super) content_place: Place,
 }
 
-/// What stands behind a key.
+/// The value of a YAML key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Content {
     Nothing,
@@ -42,10 +42,10 @@ impl From<Marker> for Place {
     }
 }
 
-/// The keys of a file.
+/// Parses a YAML document into its top-level entries.
 ///
 /// # Errors
-/// What is wrong, and where.
+/// Returns the location and description of the first problem.
 pub(super) fn entries(text: &str) -> Result<Vec<Entry>, Wrong> {
     let mut events = Events(Parser::new_from_str(text));
     let mut documents = Vec::new();
@@ -83,7 +83,7 @@ impl<'t> Events<'t> {
         event.map_err(wrong)
     }
 
-    /// What begins with `event`.
+    /// Parses the value that starts with `event`.
     fn content(&mut self, event: Event<'t>, span: Span, depth: usize) -> Result<Content, Wrong> {
         let wrong = |reason: &str| Err((Place::from(span.start), reason.to_owned()));
         match event {

@@ -1,4 +1,4 @@
-//! Log lines as objects, with the names that etcd's have, so that what reads the one reads the other.
+//! JSON log format with etcd's field names, so that tools for etcd's logs can read it.
 
 use serde_json::{Map, Value};
 use std::fmt;
@@ -9,7 +9,7 @@ use tracing_subscriber::fmt::time::FormatTime as _;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// `{"level":"info","ts":"…","caller":"…","msg":"…"}`, and what else there is to say.
+/// Formats a log event as `{"level":"info","ts":"…","caller":"…","msg":"…"}`, followed by its other fields.
 pub(super) struct Json;
 
 impl<S, N> FormatEvent<S, N> for Json
@@ -48,7 +48,7 @@ where
     }
 }
 
-/// What an event says.
+/// Collects the fields of a log event as JSON values.
 struct Fields(Map<String, Value>);
 
 impl Visit for Fields {

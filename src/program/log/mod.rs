@@ -1,4 +1,4 @@
-//! The log: what this server says, in the form and at the places that flags ask for.
+//! Sets up logging with the levels, format and outputs that the flags select.
 
 mod json;
 mod outputs;
@@ -11,10 +11,11 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-/// Begins to log. Libraries are held to warnings: some trace what passes through them, and that includes passwords.
+/// Installs the global logger. Libraries are limited to warnings, because some of them trace the data that they handle,
+/// including passwords.
 ///
 /// # Errors
-/// Which file cannot be written, and why.
+/// Returns a message that names the log file that cannot be opened.
 pub(super) fn start(log: &Log) -> Result<(), String> {
     let level = filter(log.level);
     let own = log

@@ -1,4 +1,4 @@
-//! Several places for one log.
+//! Writes the log to several outputs at once.
 
 use crate::args::log::LogOutput;
 use std::fs::File;
@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Where each line goes.
+/// The open outputs to which every log line is written.
 pub(super) struct Outputs(Arc<[Output]>);
 
 enum Output {
@@ -16,10 +16,10 @@ enum Output {
 }
 
 impl Outputs {
-    /// Opens the files.
+    /// Opens the log files among `outputs` for appending.
     ///
     /// # Errors
-    /// Which one cannot be written, and why.
+    /// Returns a message that names the file that cannot be opened, and the reason.
     pub(super) fn open(outputs: &[LogOutput]) -> Result<Outputs, String> {
         let open = |output: &LogOutput| match output {
             LogOutput::Stderr => Ok(Output::Stderr),
@@ -43,7 +43,8 @@ impl<'a> MakeWriter<'a> for Outputs {
     }
 }
 
-/// Hands a line to all of them. One that fails, as on a full disk, keeps none from the others, and no member from its work.
+/// Writer that sends a log line to every output. Write errors, such as a full disk, are ignored, so that they affect
+/// neither the other outputs nor the member.
 pub(super) struct Line<'a>(&'a [Output]);
 
 impl Write for Line<'_> {

@@ -1,14 +1,15 @@
-//! Changes of keys, and how many of them go into one transaction.
+//! Key changes to replicate, and their batching into transactions.
 
 use bytes::Bytes;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeSet;
 
-/// Keys and values in one transaction, bytes: a good part below what servers take by default, 1.5 MiB.
+/// Maximum size of the keys and values in one transaction, in bytes. It is well below the default request limit of 1.5
+/// MiB.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What becomes of one key.
+/// A put or delete of one key, to be applied to the destination.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
     Put(mvccpb::KeyValue),
@@ -23,7 +24,7 @@ impl Change {
         }
     }
 
-    /// The key as it is from now on, if it is there.
+    /// Returns the new key-value pair of a put, or `None` for a delete.
     pub(super) fn written(&self) -> Option<&mvccpb::KeyValue> {
         match self {
             Change::Put(kv) => Some(kv),
@@ -31,7 +32,7 @@ impl Change {
         }
     }
 
-    /// The lease that the key hangs on; 0 for none.
+    /// Returns the lease that the key is attached to, or 0 if there is none.
     pub(super) fn lease(&self) -> i64 {
         match self {
             Change::Put(kv) => kv.lease,
@@ -47,7 +48,7 @@ impl Change {
         self.key().len() + value
     }
 
-    /// The same as a part of a transaction.
+    /// Converts the change to an operation of a transaction.
     pub(super) fn operation(self) -> pb::RequestOp {
         let request = match self {
             Change::Put(kv) => Request::RequestPut(pb::PutRequest {
@@ -67,7 +68,7 @@ impl Change {
     }
 }
 
-/// What goes into the next transaction, which can change a key once only.
+/// The changes for the next transaction. A transaction may change each key only once.
 pub(super) struct Batch {
     changes: Vec<Change>,
     keys: BTreeSet<Bytes>,
@@ -76,7 +77,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// `max_txn_ops` counts the position, too.
+    /// Creates an empty batch. One of the `max_txn_ops` operations is reserved for updating the position key.
     pub(super) fn new(max_txn_ops: usize) -> Batch {
         Batch {
             changes: Vec::new(),
@@ -86,7 +87,8 @@ impl Batch {
         }
     }
 
-    /// Whether `changes` fit in, all of them. One alone always does: what the source has taken, the target may take as well.
+    /// Whether all of `changes` fit into the batch. A single change always fits into an empty batch, because the source
+    /// accepted it and the destination may too.
     pub(super) fn has_room(&self, changes: &[Change]) -> bool {
         let bytes: usize = changes.iter().map(Change::bytes).sum();
         let many = self.changes.len() + changes.len();
@@ -108,7 +110,7 @@ impl Batch {
         self.changes.is_empty()
     }
 
-    /// Empties it.
+    /// Removes and returns all changes of the batch.
     pub(super) fn take(&mut self) -> Vec<Change> {
         self.keys.clear();
         self.bytes = 0;

@@ -1,4 +1,4 @@
-//! Every change of the source, one after the other.
+//! Follows a watch on the source and applies each change to the destination, in order.
 
 use super::change::{Batch, Change};
 use super::position::{Position, is_position, marks};
@@ -15,17 +15,18 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// Answers of the watch that wait for the target; more wait in the source.
+/// Maximum number of watch responses that are buffered while the destination is being written. Further responses wait
+/// in the source.
 const WAITING_MAX: usize = 16;
 
-/// How often it is asked how far the source is, and leases are looked at.
+/// Interval at which the mirror queries the source's revision and renews the leases that are due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What comes of the watch.
+/// One item of the source's watch stream.
 type Answer = Result<pb::WatchResponse, Status>;
 
 impl Session<'_> {
-    /// Brings every change after `position`, until there is trouble.
+    /// Replicates every change after `position` until an error occurs.
     pub(super) async fn follow(&mut self, mut position: Position) -> Result<(), Trouble> {
         let (requests, watch) = mpsc::channel(1);
         let mut reading = JoinSet::new();
@@ -35,13 +36,13 @@ impl Session<'_> {
             start_revision: position.revision + 1,
             ..Default::default()
         };
-        // The queue is empty and has a reader.
+        // This cannot fail, because the channel is empty and has a receiver.
         let _ = requests.try_send(asks(RequestUnion::CreateRequest(create)));
         let stream = self.from.watch(ReceiverStream::new(watch)).await?;
         let (answered, mut answers) = mpsc::channel(WAITING_MAX);
         reading.spawn(read(stream, answered));
         let mut batch = Batch::new(self.settings.max_txn_ops);
-        // What the source has said of itself, beyond what it had to bring.
+        // Latest revision from a watch response without events. It can be ahead of the last replicated change.
         let mut heard = position.revision;
         let mut looks = interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -56,7 +57,7 @@ impl Session<'_> {
                     let seen = heard.max(position.revision);
                     self.progress.reached(Stage::Behind((newest - seen).max(0)));
                     let progress = pb::WatchProgressRequest {};
-                    // If the last one has not been sent yet, it will do.
+                    // If the channel is full, the previous request is still pending and is sufficient.
                     let _ = requests.try_send(asks(RequestUnion::ProgressRequest(progress)));
                     self.keep_leases(position).await?;
                     continue;
@@ -94,7 +95,8 @@ impl Session<'_> {
         }
     }
 
-    /// Brings what one transaction of the source has changed in several of the target's, of which only the last one ends at a position.
+    /// Splits one source transaction that is too large into several destination transactions. All but the last mark the
+    /// position as unfinished.
     async fn bring_in_parts(
         &mut self,
         changes: Vec<Change>,
@@ -116,7 +118,7 @@ impl Session<'_> {
         self.bring(batch.take(), after).await
     }
 
-    /// Claims that the watch goes on.
+    /// Returns an error if the response says that the watch was cancelled.
     fn expect_open(&self, answer: &pb::WatchResponse) -> Result<(), Trouble> {
         if !answer.canceled {
             return Ok(());
@@ -125,7 +127,7 @@ impl Session<'_> {
             return Err(Trouble::Compacted);
         }
         let reason = match answer.cancel_reason.as_str() {
-            // Etcd 3.4 gives none.
+            // etcd 3.4 sends no reason.
             "" => "the watch was refused",
             reason => reason,
         };
@@ -137,7 +139,7 @@ impl Session<'_> {
     }
 }
 
-/// Takes answers off the connection while the target is written to.
+/// Reads watch responses into a channel, so that the stream is drained while the destination is being written.
 async fn read(mut stream: Streaming<pb::WatchResponse>, answered: mpsc::Sender<Answer>) {
     loop {
         let answer = stream.message().await.transpose();
@@ -156,7 +158,7 @@ fn asks(union: RequestUnion) -> pb::WatchRequest {
     }
 }
 
-/// What each revision has changed, but for positions, the copy's own being `except`.
+/// Groups events by revision. It skips the position keys of all mirrors, including this mirror's key `except`.
 fn by_revision(events: Vec<mvccpb::Event>, except: &str) -> BTreeMap<i64, Vec<Change>> {
     let mut changes = BTreeMap::new();
     for event in events {

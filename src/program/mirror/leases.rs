@@ -1,5 +1,6 @@
-//! Leases of copied keys. A key hangs on a lease of the same id in the target, and the copy renews that for as long as the key hangs on it
-//! in the source. After the switch, clients go on renewing theirs; what nobody renews ends by itself, as it would have in the source.
+//! Leases of mirrored keys. Each key is attached to a lease with the same id in the destination. The mirror renews that
+//! lease for as long as the key is attached to it in the source. After a switch-over, clients renew their own leases,
+//! and the remaining leases expire as they would have in the source.
 
 use super::change::Change;
 use super::remote::Remote;
@@ -9,26 +10,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time to live of a lease that has ended in the source before its key was copied: the key's end is on its way.
+/// TTL in seconds for a lease that ended in the source before its key was copied. The deletion of that key will follow.
 const ENDED_TTL: i64 = 60;
 
-/// A lease is renewed as often in its time to live.
+/// Number of times that a lease is renewed within its TTL.
 const RENEWALS: u32 = 3;
 
-/// The leases that this copy keeps.
+/// The leases that the mirror keeps alive in the destination, and the keys attached to them.
 #[derive(Default)]
 pub(super) struct Leases {
-    /// Which lease a key hangs on.
+    /// Lease id of each key that has a lease.
     keys: BTreeMap<Bytes, i64>,
     kept: BTreeMap<i64, Lease>,
-    /// Whether every key that hangs on one is known.
+    /// Whether all keys that have a lease are known.
     pub(super) complete: bool,
 }
 
 #[derive(Default)]
 struct Lease {
     keys: BTreeSet<Bytes>,
-    /// When it is renewed next; `None` if it is not known whether the target has it.
+    /// Time of the next renewal, or `None` if the lease is not known to exist in the destination.
     due: Option<Instant>,
 }
 
@@ -38,7 +39,7 @@ fn due(ttl: i64) -> Option<Instant> {
 }
 
 impl Leases {
-    /// Notes what a key hangs on from now on; 0 for nothing.
+    /// Records that `key` is attached to lease `id`, or to no lease if `id` is 0.
     pub(super) fn hangs(&mut self, key: &Bytes, id: i64) {
         let before = match id {
             0 => self.keys.remove(key),
@@ -58,7 +59,7 @@ impl Leases {
         }
     }
 
-    /// Gives the target the leases that `changes` need.
+    /// Grants, in the destination, the leases that `changes` refer to.
     pub(super) async fn grant(
         &mut self,
         from: &Remote,
@@ -72,16 +73,17 @@ impl Leases {
             }
             let ttl = from.granted(id).await?.unwrap_or(ENDED_TTL);
             let new = to.grant(id, ttl).await?;
-            // Nobody knows how much time one has left that was there.
+            // The remaining TTL of an existing lease is unknown, so it is renewed immediately.
             let due = if new { due(ttl) } else { Some(Instant::now()) };
             self.kept.entry(id).or_default().due = due;
         }
         Ok(())
     }
 
-    /// Renews what is due, or everything. Gives the keys of leases that have ended in the target, and forgets these.
+    /// Renews the leases that are due, or all leases if `all` is set. Returns the keys of leases that have expired in
+    /// the destination, and marks those leases as missing.
     pub(super) async fn renew(&mut self, to: &Remote, all: bool) -> Result<Vec<Bytes>, Trouble> {
-        // One that was granted for a change which never came.
+        // Drop leases that were granted for a change that was never applied.
         self.kept.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
         let is_due = |lease: &Lease| all || lease.due.is_none_or(|due| due <= now);

@@ -1,7 +1,8 @@
-//! `gatehouse mirror`: one cluster's keys in another one, and every change after them.
+//! `gatehouse mirror`: copies the keys of one cluster to another and then replicates every change.
 //!
-//! An attempt ([`session`]) compares all keys or goes on from the position that the target holds, and follows a watch of the source from
-//! there. It ends at the first trouble. Nothing that an attempt knows is needed by the next one, which may be another process's.
+//! An attempt ([`session`]) either compares all keys or resumes from the position stored in the destination. It then
+//! follows a watch on the source until the first error. The next attempt needs no state from the previous one, so it
+//! may run in another process.
 
 mod change;
 mod follow;
@@ -29,13 +30,13 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use trouble::Trouble;
 
-/// Time between the first two attempts, which doubles with each that comes to nothing.
+/// Initial backoff between attempts. It doubles after each attempt that makes no progress.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Most that it doubles.
+/// Maximum number of times that the backoff doubles.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// Copies until it is told to stop, or cannot go on.
+/// Runs the mirror until it receives a stop signal or hits a permanent error.
 pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     let settings = args.settings().unwrap_or_else(|error| wrong(error).exit());
     let remote = |reached, has_stream| {
@@ -61,7 +62,7 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     })
 }
 
-/// One attempt after the other. Gives the reason why there is no use in another one.
+/// Runs attempts with exponential backoff until one fails permanently, and returns that error's message.
 async fn copy(settings: &Mirror, clusters: [Remote; 2], progress: &mut Progress) -> String {
     let [mut from, mut to] = clusters;
     let mut leases = Leases::default();
@@ -73,7 +74,8 @@ async fn copy(settings: &Mirror, clusters: [Remote; 2], progress: &mut Progress)
         }
         match ended {
             Err(Trouble::Lasting(reason)) => return reason,
-            // An old token, or a leader that has changed: the next attempt settles it.
+            // The first failure is not reported, because the next attempt usually fixes an expired token or a leader
+            // change.
             Err(Trouble::Passing(reason)) if failures > 0 => progress.waits(reason),
             _ => {}
         }

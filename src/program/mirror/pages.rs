@@ -1,4 +1,4 @@
-//! Many keys, a page at a time.
+//! Paginated reads of a key range.
 
 use super::position::is_position;
 use super::remote::Remote;
@@ -6,27 +6,27 @@ use super::trouble::Trouble;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::collections::VecDeque;
 
-/// Keys of the first page.
+/// Number of keys in the first page.
 const FIRST: i64 = 256;
 
-/// Keys of the largest page.
+/// Maximum number of keys in a page.
 const KEYS_MAX: i64 = 8192;
 
-/// About how many bytes a page has.
+/// Target size of a page, in bytes.
 const PAGE_BYTES: i64 = 2 << 20;
 
-/// The keys of a range in their order.
+/// Reads the keys of a range in order, one page at a time.
 pub(super) struct Pages<'a> {
     remote: &'a Remote,
-    /// The next page; `None` after the last one.
+    /// Request for the next page, or `None` after the last page.
     next: Option<pb::RangeRequest>,
     page: VecDeque<mvccpb::KeyValue>,
-    /// The copy's own position, which is passed over as are those of others.
+    /// This mirror's position key. It is skipped, like the position keys of other mirrors.
     except: &'a str,
 }
 
 impl<'a> Pages<'a> {
-    /// Of the range that `first` asks for.
+    /// Creates a pager for the range of the request `first`.
     pub(super) fn new(remote: &'a Remote, first: pb::RangeRequest, except: &'a str) -> Pages<'a> {
         let limit = FIRST;
         Pages {
@@ -37,7 +37,7 @@ impl<'a> Pages<'a> {
         }
     }
 
-    /// The next key, which [`Pages::pass`] takes away.
+    /// Returns the next key without consuming it, fetching a page if necessary. [`Pages::pass`] consumes it.
     pub(super) async fn look(&mut self) -> Result<Option<&mvccpb::KeyValue>, Trouble> {
         while self.page.is_empty() {
             let Some(request) = self.next.take() else {
@@ -61,13 +61,13 @@ impl<'a> Pages<'a> {
         Ok(self.page.front())
     }
 
-    /// Takes away the key that was looked at.
+    /// Consumes and returns the key that was last peeked.
     pub(super) fn pass(&mut self) -> Option<mvccpb::KeyValue> {
         self.page.pop_front()
     }
 }
 
-/// How many keys the page after `page` may have.
+/// Returns the key limit for the next page, scaled from the size of `page` to reach the target page size.
 fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
     let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
     let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).max(1);

@@ -1,26 +1,29 @@
-//! How far a copy is. The target knows it: whatever transaction brings changes moves the position as well, and only if nobody has moved
-//! it meanwhile. So each change arrives once, however often connections break and programs are killed.
+//! The position of a mirror: the source revision up to which changes have been copied.
+//!
+//! The position is stored in the destination. Every transaction that applies changes also updates it, on condition that
+//! no other writer has updated it since. Each change is therefore applied exactly once, despite broken connections and
+//! killed processes.
 
 use crate::args::commands::mirror::POSITION;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// How far a copy is.
+/// Replication progress of a mirror, as stored in the destination cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
-    /// Id of the cluster that the keys are from.
+    /// Id of the source cluster.
     pub(super) cluster: u64,
-    /// Everything up to this revision of the source is there.
+    /// Source revision up to which all changes have been copied, unless `unfinished` is set.
     pub(super) revision: i64,
-    /// Unless this is set: then the first copy, or a change too large for one transaction, has not come to its end.
+    /// Whether the initial copy, or a revision that is too large for one transaction, is only partly applied.
     pub(super) unfinished: bool,
-    /// [`marks`] of what the revision has written, 0 if that is not known. A source that was restored from a backup counts on from an
-    /// earlier revision, and passes this one with something else.
+    /// Fingerprint ([`marks`]) of the keys that `revision` wrote, or 0 if unknown. It detects a source that was
+    /// restored from a backup and has reached the same revision again with different writes.
     pub(super) marks: u64,
 }
 
-/// What tells the keys that one revision has written from others, in whatever order they come.
+/// Computes an order-independent fingerprint of the keys that one revision wrote.
 pub(super) fn marks<'k>(written: impl IntoIterator<Item = &'k mvccpb::KeyValue>) -> u64 {
     written.into_iter().fold(0, |marks, kv| {
         let numbers = [kv.create_revision, kv.version, kv.lease].map(i64::to_be_bytes);
@@ -29,7 +32,7 @@ pub(super) fn marks<'k>(written: impl IntoIterator<Item = &'k mvccpb::KeyValue>)
 }
 
 impl Position {
-    /// As the target stores it, for people to read.
+    /// Encodes the position as human-readable JSON, for storage in the destination.
     pub(super) fn written(self, prefix: &str) -> String {
         json!({
             "from": format!("{:x}", self.cluster),
@@ -41,7 +44,8 @@ impl Position {
         .to_string()
     }
 
-    /// What was [`Position::written`] for the same prefix.
+    /// Decodes the output of [`Position::written`]. Returns `None` if the value is invalid or belongs to another
+    /// prefix.
     pub(super) fn read(value: &[u8], prefix: &str) -> Option<Position> {
         let value: Value = serde_json::from_slice(value).ok()?;
         if value["prefix"] != prefix {
@@ -51,7 +55,7 @@ impl Position {
             cluster: u64::from_str_radix(value["from"].as_str()?, 16).ok()?,
             revision: value["revision"].as_i64()?,
             unfinished: value["unfinished"].as_bool()?,
-            // Earlier releases did not write it.
+            // Positions written by earlier releases lack this field.
             marks: match &value["marks"] {
                 Value::String(marks) => u64::from_str_radix(marks, 16).ok()?,
                 _ => 0,
@@ -60,16 +64,17 @@ impl Position {
     }
 }
 
-/// Whether a key holds the position of a copy, this one's being `own`: it says something of the cluster where it stands.
+/// Whether `key` is the position key of any mirror, including this mirror's key `own`. Such keys describe the cluster
+/// that holds them and are never copied.
 pub(super) fn is_position(key: &[u8], own: &str) -> bool {
     key == own.as_bytes() || key.starts_with(POSITION.as_bytes())
 }
 
-/// The keys that begin with `prefix`, and all of them if it is empty.
+/// Returns the start and end of the key range with `prefix`. An empty prefix selects all keys.
 pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let everything = (vec![0], vec![0]);
     let mut end = prefix.as_bytes().to_vec();
-    // No text ends in 0xff.
+    // UTF-8 never contains the byte 0xff, so the increment cannot overflow.
     match end.last_mut() {
         None => everything,
         Some(last) => {
@@ -79,7 +84,8 @@ pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// What a transaction has to find: that the position is where it was, at revision `moved` of the target; 0 if there was none.
+/// Returns a comparison that holds if the position key was last written at revision `moved` of the destination. A
+/// revision of 0 means that the key must not exist.
 pub(super) fn unmoved(key: &str, moved: i64) -> pb::Compare {
     pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),

@@ -1,33 +1,33 @@
-//! What whoever waits for a copy sees: a line that changes on a terminal, and a line now and then in a log.
+//! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a log hears how far the copy is.
+/// Interval between progress lines when standard error is not a terminal.
 const LOGGED_EVERY: Duration = Duration::from_mins(1);
 
-/// How far the copy is.
+/// Current phase of a mirror, with its progress in that phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Nothing is known yet.
+    /// The mirror is still connecting to the clusters.
     Connecting,
-    /// Keys of the first copy that have been compared.
+    /// The initial copy is running and has compared this many keys.
     Copying(u64),
-    /// Revisions of the source that the target has not seen.
+    /// The mirror follows the source and lags behind it by this many revisions.
     Behind(i64),
 }
 
-/// Tells how far the copy is.
+/// Reports a mirror's progress on standard error.
 pub(super) struct Progress {
     is_terminal: bool,
     stage: Stage,
-    /// Changes that the target got.
+    /// Number of changes applied to the destination.
     changes: u64,
     logged: Option<Instant>,
-    /// Whether anything was reached since somebody asked.
+    /// Whether the mirror has made progress since the retry loop last checked.
     moved: bool,
-    /// The last trouble that was told.
+    /// The error that was last reported, so that it is not repeated.
     trouble: Option<String>,
 }
 
@@ -43,12 +43,12 @@ impl Progress {
         }
     }
 
-    /// Counts what the target got.
+    /// Adds to the number of changes applied to the destination.
     pub(super) fn brought(&mut self, changes: usize) {
         self.changes += changes as u64;
     }
 
-    /// Tells how far the copy is.
+    /// Records the mirror's current phase and prints the progress line if one is due.
     pub(super) fn reached(&mut self, stage: Stage) {
         let is_new = std::mem::discriminant(&stage) != std::mem::discriminant(&self.stage);
         self.stage = stage;
@@ -66,12 +66,12 @@ impl Progress {
         }
     }
 
-    /// Whether anything was reached since this was last asked.
+    /// Returns whether the mirror has made progress since the last call.
     pub(super) fn has_moved(&mut self) -> bool {
         std::mem::take(&mut self.moved)
     }
 
-    /// Tells why nothing moves, once for each reason.
+    /// Prints the error that causes a retry, unless it is the same as the previous one.
     pub(super) fn waits(&mut self, trouble: String) {
         if self.trouble.as_ref() != Some(&trouble) {
             let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
@@ -80,7 +80,7 @@ impl Progress {
         }
     }
 
-    /// How far the copy is, in words.
+    /// Formats the current progress as one line.
     pub(super) fn line(&self) -> String {
         let changes = self.changes;
         match self.stage {
@@ -92,7 +92,7 @@ impl Progress {
         }
     }
 
-    /// Leaves the line on the terminal.
+    /// Ends the progress line on a terminal with a newline.
     pub(super) fn end(&self) {
         if self.is_terminal {
             self.write("\n");
@@ -101,7 +101,7 @@ impl Progress {
 
     #[expect(clippy::unused_self, reason = "who writes has to know how")]
     fn write(&self, text: &str) {
-        // Whoever closed it does not want to know.
+        // A closed standard error must not stop the mirror.
         let _ = stderr().write_all(text.as_bytes());
     }
 }

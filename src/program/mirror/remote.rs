@@ -1,4 +1,4 @@
-//! One of the two clusters, as a client sees it.
+//! The mirror's gRPC client for the source or the destination cluster.
 
 use super::trouble::{Trouble, readable};
 use crate::args::commands::mirror::{Login, Reached, Trust};
@@ -14,33 +14,33 @@ use std::time::Duration;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
-/// How long one call may take.
+/// Timeout of a single call.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// How long a member may take to be connected to: another data centre's may be far away.
+/// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
 const CONNECT: Duration = Duration::from_secs(5);
 
-/// Silence after which the source is asked whether it is still there. Etcd takes more pings than that for an attack, and any at all on
-/// a connection without calls: the target, which has no stream, gets none.
+/// Keep-alive pings for the connection to the source. etcd treats more frequent pings as abuse, and also any ping on a
+/// connection without calls. The destination has no open stream and so gets no pings.
 const PINGS: Keepalive = Keepalive {
     interval: Duration::from_secs(10),
     timeout: Duration::from_secs(10),
 };
 
-/// A cluster, reached at one member at a time.
+/// Client for one cluster. It uses one member at a time.
 pub(super) struct Remote {
     members: Vec<(String, Channel)>,
-    /// Which member is asked.
+    /// Index of the member that requests are sent to.
     at: usize,
     login: Option<Login>,
     token: Option<AsciiMetadataValue>,
 }
 
 impl Remote {
-    /// Nothing is asked yet.
+    /// Creates a client without connecting yet. `has_stream` enables keep-alive pings.
     ///
     /// # Errors
-    /// Certificates cannot be used.
+    /// Returns an error if the TLS files cannot be loaded.
     pub(super) fn new(reached: &Reached, has_stream: bool) -> Result<Remote, TlsError> {
         let tls = reached.trust.clone().map(trusting).transpose()?;
         let options = ChannelOptions {
@@ -60,12 +60,12 @@ impl Remote {
         })
     }
 
-    /// From now on the next member is asked.
+    /// Switches to the next member for subsequent requests.
     pub(super) fn turn(&mut self) {
         self.at = (self.at + 1) % self.members.len();
     }
 
-    /// Logs in, if there is somebody to log in.
+    /// Logs in and stores the token, if a user is configured.
     pub(super) async fn open(&mut self) -> Result<(), Trouble> {
         self.token = None;
         let Some(login) = &self.login else {
@@ -85,7 +85,7 @@ impl Remote {
                 self.token = Some(token.map_err(unusable)?);
                 Ok(())
             }
-            // Whoever may do everything needs no token.
+            // With auth disabled, no token is needed.
             Err(status) if status.message().contains("authentication is not enabled") => Ok(()),
             Err(status) => Err(self.trouble(&status)),
         }
@@ -97,7 +97,7 @@ impl Remote {
     ) -> Result<pb::RangeResponse, Trouble> {
         let answer = self.ask(range, |channel, request| async move {
             let client = KvClient::new(channel);
-            // A page of large values is large.
+            // A page of large values can exceed the default message size limit.
             let mut client = client.max_decoding_message_size(usize::MAX);
             client.range(request).await
         });
@@ -111,7 +111,7 @@ impl Remote {
         answer.await.map_err(|status| self.trouble(&status))
     }
 
-    /// How long the lease was to live; `None` if it has ended.
+    /// Returns the TTL with which a lease was granted, or `None` if the lease has expired or been revoked.
     pub(super) async fn granted(&self, id: i64) -> Result<Option<i64>, Trouble> {
         let request = pb::LeaseTimeToLiveRequest { id, keys: false };
         let answer = self.ask(request, |channel, request| async move {
@@ -121,7 +121,7 @@ impl Remote {
         Ok((answer.ttl > 0).then_some(answer.granted_ttl))
     }
 
-    /// Grants a lease with this id; `false` if there is one.
+    /// Grants a lease with the given id. Returns `false` if the lease already exists.
     pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<bool, Trouble> {
         let request = pb::LeaseGrantRequest { id, ttl };
         let answer = self.ask(request, |channel, request| async move {
@@ -134,7 +134,7 @@ impl Remote {
         }
     }
 
-    /// Renews leases, and says how long each lives: not at all if it has ended.
+    /// Renews leases and returns the id and new TTL of each. A TTL of 0 means that the lease no longer exists.
     pub(super) async fn renew(&self, ids: Vec<i64>) -> Result<Vec<(i64, i64)>, Trouble> {
         let renewed = self.ask(ids, |channel, request| async move {
             let request = request.map(|ids| {
@@ -152,7 +152,7 @@ impl Remote {
         renewed.await.map_err(|status| self.trouble(&status))
     }
 
-    /// Opens a stream of watches on which a member without a leader says so.
+    /// Opens a watch stream that requires a leader, so that the stream fails if the member loses its leader.
     pub(super) async fn watch(
         &self,
         requests: impl tonic::IntoStreamingRequest<Message = pb::WatchRequest>,
@@ -162,19 +162,19 @@ impl Remote {
         let yes = AsciiMetadataValue::from_static("true");
         request.metadata_mut().insert("hasleader", yes);
         let client = WatchClient::new(self.members[self.at].1.clone());
-        // One transaction may have deleted a million keys.
+        // A single response can be huge, because one transaction may delete a million keys.
         let mut client = client.max_decoding_message_size(usize::MAX);
         let opened = tokio::time::timeout(LIMIT, client.watch(request)).await;
         let opened = opened.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
         Ok(opened.map_err(|status| self.trouble(&status))?.into_inner())
     }
 
-    /// What `text` is about, and `text`.
+    /// Prefixes an error message with the URL of the current member.
     pub(super) fn says(&self, text: &str) -> String {
         format!("{}: {}", self.members[self.at].0, readable(text))
     }
 
-    /// What a refusal means for a copy.
+    /// Converts a gRPC status to a transient, permanent or compaction error of the mirror.
     pub(super) fn trouble(&self, status: &Status) -> Trouble {
         Trouble::of(status.code(), status.message(), |text| self.says(text))
     }

@@ -1,4 +1,4 @@
-//! One attempt: from two connections to the first trouble.
+//! One attempt to mirror. It starts with connections to both clusters and runs until the first error.
 
 use super::change::{Batch, Change};
 use super::leases::Leases;
@@ -12,12 +12,12 @@ use crate::args::commands::mirror::Mirror;
 use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// What an attempt works with.
+/// State of one mirror attempt: the two cluster clients, the settings, the position and the leases.
 pub(super) struct Session<'a> {
     pub(super) from: &'a Remote,
     pub(super) to: &'a Remote,
     pub(super) settings: &'a Mirror,
-    /// The keys that are copied: the first, and the first behind them.
+    /// Start and exclusive end of the key range that is copied.
     pub(super) range: (Bytes, Bytes),
     pub(super) target: Target<'a>,
     pub(super) leases: &'a mut Leases,
@@ -25,7 +25,7 @@ pub(super) struct Session<'a> {
 }
 
 impl Session<'_> {
-    /// Goes on where the last attempt has ended, or begins.
+    /// Resumes from the stored position, or starts with a full copy, and then follows the source until an error occurs.
     pub(super) async fn run(&mut self) -> Result<(), Trouble> {
         let mut position = self.begin().await?;
         loop {
@@ -38,14 +38,15 @@ impl Session<'_> {
                 Err(trouble) => Err(trouble),
             };
             match followed {
-                // What differs is found by comparing everything.
+                // The missed changes are compacted, so compare all keys to find the differences.
                 Err(Trouble::Compacted) => position = None,
                 ended => return ended,
             }
         }
     }
 
-    /// How far the copy is that the target has, if it can be gone on with.
+    /// Returns the stored position if the mirror can resume from it, or `None` if a full copy is needed. Fails if a
+    /// full copy would need `--overwrite`.
     async fn begin(&mut self) -> Result<Option<Position>, Trouble> {
         let (cluster, newest) = self.newest().await?;
         let Some(position) = self.target.position() else {
@@ -72,20 +73,21 @@ impl Session<'_> {
         Err(Trouble::Lasting(self.to.says(text)))
     }
 
-    /// Whether the revision of `position` has written in the source what the copy has seen of it.
+    /// Whether the source's writes at the revision of `position` match the stored fingerprint. They differ if the
+    /// source was restored from a backup.
     async fn has_passed(&self, position: Position) -> Result<bool, Trouble> {
         if position.marks == 0 {
             return Ok(true);
         }
         match self.marks_of(position.revision).await {
             Ok(marks) => Ok(marks == position.marks),
-            // What comes after it may still be there.
+            // The revision is compacted and cannot be compared, but later changes may still be available.
             Err(Trouble::Compacted) => Ok(true),
             Err(trouble) => Err(trouble),
         }
     }
 
-    /// [`marks`] of a revision of the source.
+    /// Computes the fingerprint ([`marks`]) of the keys that the source wrote at `revision`.
     async fn marks_of(&self, revision: i64) -> Result<u64, Trouble> {
         let written = pb::RangeRequest {
             min_mod_revision: revision,
@@ -97,12 +99,12 @@ impl Session<'_> {
         Ok(marks(&written))
     }
 
-    /// Whether the source got its keys from the target after `position`.
+    /// Whether a mirror has run in the opposite direction, from the destination to the source, since `position`.
     async fn was_reversed(&self, position: Position) -> Result<bool, Trouble> {
         let key = one(&self.settings.position);
         let found = match self.from.range(key.clone()).await {
             Ok(found) => found.kvs.into_iter().next(),
-            // Whoever may not read it can have copied nothing there.
+            // A user that may not read the position key cannot have mirrored anything to the source.
             Err(Trouble::Lasting(_)) => None,
             Err(trouble) => return Err(trouble),
         };
@@ -114,7 +116,7 @@ impl Session<'_> {
         Ok(copied.is_some_and(|copied| copied.cluster == target.cluster_id))
     }
 
-    /// The source's id and revision.
+    /// Returns the source's cluster id and current revision.
     pub(super) async fn newest(&self) -> Result<(u64, i64), Trouble> {
         let any = pb::RangeRequest {
             key: self.range.0.clone(),
@@ -125,7 +127,7 @@ impl Session<'_> {
         Ok((header.cluster_id, header.revision))
     }
 
-    /// Claims that the target has no such keys, which a copy would replace.
+    /// Returns an error if the destination already has keys in the mirrored range, which a copy would overwrite.
     async fn expect_nothing(&self) -> Result<(), Trouble> {
         let mut there = Pages::new(self.to, self.all(0, true), &self.settings.position);
         match there.look().await? {
@@ -137,7 +139,7 @@ impl Session<'_> {
         }
     }
 
-    /// Everything that is copied, at a revision; 0 for the newest.
+    /// Builds a request for the whole mirrored range at `revision`, where 0 means the latest revision.
     fn all(&self, revision: i64, keys_only: bool) -> pb::RangeRequest {
         let (key, range_end) = self.range.clone();
         pb::RangeRequest {
@@ -149,7 +151,7 @@ impl Session<'_> {
         }
     }
 
-    /// Compares all keys, and makes them equal to the source's at one revision.
+    /// Compares all keys of both clusters and makes the destination equal to the source at one revision.
     async fn copy(&mut self) -> Result<Position, Trouble> {
         let (cluster, revision) = self.newest().await?;
         let mut position = Position {
@@ -205,7 +207,8 @@ impl Session<'_> {
         self.resume(position).await
     }
 
-    /// Brings back what has ended in the target while nobody renewed it.
+    /// Renews all leases and restores the keys whose leases expired in the destination while the mirror was not
+    /// running.
     async fn resume(&mut self, position: Position) -> Result<Position, Trouble> {
         if !self.leases.complete {
             let all = self.all(position.revision, true);
@@ -221,13 +224,13 @@ impl Session<'_> {
         Ok(position)
     }
 
-    /// Renews leases that are due.
+    /// Renews the leases that are due, and restores the keys of any that have expired in the destination.
     pub(super) async fn keep_leases(&mut self, position: Position) -> Result<(), Trouble> {
         let ended = self.leases.renew(self.to, false).await?;
         self.bring_back(ended, position).await
     }
 
-    /// Writes keys anew as they were in the source at `position`.
+    /// Writes `keys` to the destination again, with the values that they had in the source at `position`.
     async fn bring_back(&mut self, keys: Vec<Bytes>, position: Position) -> Result<(), Trouble> {
         for key in keys {
             let range = pb::RangeRequest {
@@ -242,14 +245,15 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Brings changes to the target, and what they hang on.
+    /// Applies `changes` and the new `position` to the destination, after granting the leases that the changes need.
     pub(super) async fn bring(
         &mut self,
         changes: Vec<Change>,
         position: Position,
     ) -> Result<(), Trouble> {
         self.leases.grant(self.from, self.to, &changes).await?;
-        // Before it is known whether they arrive: what arrives late must live on as well.
+        // Track the leases before the write, because a write with an unknown outcome may still be applied and its keys
+        // must stay alive.
         for change in &changes {
             self.leases.hangs(change.key(), change.lease());
         }

@@ -1,4 +1,4 @@
-//! What writes: one transaction after the other, each of which moves the position.
+//! Writes to the destination cluster. Each transaction also updates the mirror's position.
 
 use super::change::Change;
 use super::position::{Position, unmoved};
@@ -7,19 +7,19 @@ use super::trouble::Trouble;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request;
 
-/// The cluster that gets the keys, as this copy has left it.
+/// The destination cluster of a mirror, with the position that was last read from or written to it.
 pub(super) struct Target<'a> {
     remote: &'a Remote,
-    /// The key that holds the position.
+    /// Key that stores the mirror's position.
     key: &'a str,
     prefix: &'a str,
-    /// Revision at which the position was last written; 0 if there is none.
+    /// Destination revision at which the position was last written, or 0 if there is no position.
     moved: i64,
     position: Option<Position>,
 }
 
 impl<'a> Target<'a> {
-    /// Finds out how far earlier attempts have come.
+    /// Reads the position that earlier attempts stored in the destination.
     pub(super) async fn open(
         remote: &'a Remote,
         key: &'a str,
@@ -46,12 +46,13 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// How far the copy is.
+    /// Returns the stored position, or `None` if there is none.
     pub(super) fn position(&self) -> Option<Position> {
         self.position
     }
 
-    /// Brings `changes`, which make the copy as it was at `position`.
+    /// Applies `changes` and stores `position` in one transaction. Fails if the position key has changed since this
+    /// attempt last saw it.
     pub(super) async fn write(
         &mut self,
         changes: Vec<Change>,
@@ -73,7 +74,8 @@ impl<'a> Target<'a> {
         };
         let answer = self.remote.txn(txn).await?;
         if !answer.succeeded {
-            // A transaction of an attempt that was given up came late. The next look shows what it has brought.
+            // A transaction of an abandoned attempt may have been applied late. The next attempt reads the position
+            // that it wrote.
             let text = "the position has moved meanwhile; does another mirror copy the same keys?";
             return Err(Trouble::Passing(self.remote.says(text)));
         }
@@ -82,13 +84,13 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// Whether `value` is the position as it was last written.
+    /// Whether `value` is the position that this attempt last wrote.
     fn wrote(&self, value: &[u8]) -> bool {
         let position = self.position;
         position.is_some_and(|position| position.written(self.prefix).as_bytes() == value)
     }
 
-    /// Leaves nothing of a copy that could not begin.
+    /// Deletes the position key, to clean up after a mirror that could not start.
     pub(super) async fn forget(&self) -> Result<(), Trouble> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
             key: self.key.to_owned().into(),
@@ -105,11 +107,12 @@ impl<'a> Target<'a> {
         self.remote.txn(txn).await.map(drop)
     }
 
-    /// Claims that `source` is somewhere else: what is copied onto itself never ends.
+    /// Returns an error if `source` is the same cluster as the destination, because a mirror onto itself would never
+    /// finish.
     pub(super) async fn is_not(&self, source: &Remote) -> Result<(), Trouble> {
         let found = match source.range(one(self.key)).await {
             Ok(found) => found.kvs.into_iter().next(),
-            // Here, the key could be written.
+            // The key is writable in the destination, so a cluster that denies reading it is a different one.
             Err(Trouble::Lasting(_)) => None,
             Err(trouble) => return Err(trouble),
         };
@@ -123,7 +126,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// A request for one key.
+/// Builds a range request for a single key.
 pub(super) fn one(key: &str) -> pb::RangeRequest {
     pb::RangeRequest {
         key: key.to_owned().into(),

@@ -1,20 +1,20 @@
-//! Why a copy stops, for a while or for good.
+//! Errors of a mirror attempt, classified by whether a retry can help.
 
 use tonic::Code;
 
-/// Why a copy stops.
+/// Error that ends a mirror attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// It may be over soon: the copy tries again.
+    /// A temporary failure. The mirror retries.
     Passing(String),
-    /// It will be the same the next time.
+    /// A failure that a retry cannot fix. The mirror stops.
     Lasting(String),
-    /// The source has compacted what the copy needs of its past.
+    /// The source has compacted revisions that the mirror still needs.
     Compacted,
 }
 
 impl Trouble {
-    /// What a refusal means. `says` puts in front who refused.
+    /// Classifies a gRPC error. `says` prefixes a message with the URL of the member that returned the error.
     pub(super) fn of(code: Code, text: &str, says: impl Fn(&str) -> String) -> Trouble {
         if text.contains("has been compacted") {
             return Trouble::Compacted;
@@ -23,11 +23,11 @@ impl Trouble {
             let hint = "it allows fewer operations in a transaction; give a lower --max-txn-ops";
             return Trouble::Lasting(says(hint));
         }
-        // Other servers than etcd's, and its ports for members, refuse without a word.
+        // Servers other than etcd, and etcd's peer ports, reject calls without a message.
         let silent = format!("no server for clients answers there ({code:?})");
         let text = if text.is_empty() { &silent } else { text };
         let lasting = match code {
-            // Tokens are bound to what users and roles were; the next login brings a new one.
+            // A token becomes stale when users or roles change. The next login provides a new one.
             Code::InvalidArgument => !text.contains("revision of auth store is old"),
             Code::PermissionDenied | Code::Unimplemented => true,
             _ => false,
@@ -39,7 +39,8 @@ impl Trouble {
     }
 }
 
-/// A server's words on one line, and nothing that a terminal would obey.
+/// Replaces control characters in a server's message with spaces, so that it stays on one line and cannot control the
+/// terminal.
 pub(super) fn readable(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })

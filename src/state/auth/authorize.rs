@@ -1,5 +1,6 @@
-//! Every decision about who may do what, in the order that clients see: auth off, no identity, dead credential, stale
-//! auth revision (data under a signed token only), permission. Decides from replicated state and the entry alone.
+//! All authorisation checks. They run in an order that clients can observe: auth disabled, anonymous caller, invalid
+//! credential, stale auth revision (only for key-value requests with a JWT), permission. The result depends only on the
+//! replicated state and the entry.
 
 use super::super::command::{
     Caller, Compare, Credential, DeleteRange, Identity, Put, Range, RawRange, Txn, TxnOp,
@@ -12,39 +13,41 @@ use super::range_set::RangeSet;
 use super::rights::UserRights;
 use crate::planted::{Bug, planted};
 
-/// What a caller may do to keys.
+/// The keys that a caller may read and write.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::state) enum Access<'a> {
-    /// Everything.
+    /// The caller may access all keys.
     Unrestricted,
-    /// What its roles allow.
+    /// The caller may access the keys that its roles allow.
     Limited(&'a UserRights),
-    /// Nothing: its certificate names no user.
+    /// The caller may access no keys, because its certificate's CN is not a known user.
     Nothing,
 }
 
-/// Whose authority a request has.
+/// The authenticated party whose permissions apply to a request.
 enum Subject<'a> {
-    /// Nobody's is needed.
+    /// No check is needed: auth is disabled, or the caller is the cluster itself.
     Unchecked,
-    /// A user's, whose credential is alive.
+    /// A user with a valid credential.
     User(&'a UserName),
 }
 
 impl AuthStore {
-    /// Lets any caller with a live credential pass.
+    /// Checks that the caller has a valid credential.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub(in crate::state) fn check_identity(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.subject(caller).map(|_| ())
     }
 
-    /// Lets callers pass whose user holds role `root`.
+    /// Checks that the caller has the role `root`.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::UserNotFound`],
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::PermissionDenied`] if the user
+    /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
             Subject::Unchecked => Ok(()),
@@ -52,10 +55,10 @@ impl AuthStore {
         }
     }
 
-    /// Lets admins pass, and the user `name` itself.
+    /// Checks that the caller is an admin or the user `name`.
     ///
     /// # Errors
-    /// As [`AuthStore::check_admin`].
+    /// Returns the same errors as [`AuthStore::check_admin`].
     pub(super) fn check_admin_or_self(
         &self,
         caller: &Caller,
@@ -67,10 +70,10 @@ impl AuthStore {
         }
     }
 
-    /// Lets admins pass, and who holds `role`.
+    /// Checks that the caller is an admin or holds `role`.
     ///
     /// # Errors
-    /// As [`AuthStore::check_admin`].
+    /// Returns the same errors as [`AuthStore::check_admin`].
     pub(super) fn check_admin_or_holder(
         &self,
         caller: &Caller,
@@ -82,11 +85,12 @@ impl AuthStore {
         }
     }
 
-    /// What the caller of a data request may touch. A signed token's auth revision is compared before anything else is
-    /// known of the user, and for `root` too, as etcd's `isOpPermitted` does for every caller.
+    /// Returns the keys that the caller of a key-value request may access. A JWT's auth revision is checked before the
+    /// user's permissions, even for `root`, as etcd's `isOpPermitted` does for every caller.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::AuthOldRevision`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, and [`ApplyError::AuthOldRevision`] for a JWT with a stale auth revision.
     pub(in crate::state) fn access(&self, caller: &Caller) -> Result<Access<'_>, ApplyError> {
         let Subject::User(user) = self.subject(caller)? else {
             return Ok(Access::Unrestricted);
@@ -97,11 +101,12 @@ impl AuthStore {
         Ok(self.access_of(user))
     }
 
-    /// What the caller of a request that has lasted for a while may still touch. How long its token lives does not matter,
-    /// nor does an auth revision that was new enough once; what ends a credential does.
+    /// Returns the keys that the caller of a long-running request, such as a watch, may still access. Token expiry and
+    /// a stale auth revision are ignored, but a change of the user's epoch invalidates the credential.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::PermissionDenied`] for a user that is gone, [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::PermissionDenied`] if the user has been
+    /// deleted, and [`ApplyError::InvalidAuthToken`] if the user's epoch has changed.
     pub(in crate::state) fn lasting_access(
         &self,
         caller: &Caller,
@@ -127,12 +132,12 @@ impl AuthStore {
         Ok(self.access_of(name))
     }
 
-    /// Whoever made a request that has lasted for a while, as somebody who asks now. A token may have ended by its own time, or
-    /// claim an auth revision that was new enough once: then it is this state that vouches for the user, as a signed token
-    /// would, until something changes.
+    /// Revalidates the caller of a long-running request, and returns a caller that is valid for a new request. If the
+    /// token has expired or its auth revision is stale, the credential is replaced by the equivalent of a JWT at the
+    /// current auth revision. That credential is valid until the next auth change.
     ///
     /// # Errors
-    /// Those of [`AuthStore::lasting_access`].
+    /// Returns the errors of [`AuthStore::lasting_access`].
     pub(in crate::state) fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
         self.lasting_access(caller)?;
         let mut caller = caller.clone();
@@ -145,10 +150,11 @@ impl AuthStore {
         Ok(caller)
     }
 
-    /// Whether a live credential's owner may do everything, as `root`, or as anybody while auth is off.
+    /// Returns whether the caller may access all keys, because it has the role `root` or auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub(in crate::state) fn is_unrestricted(&self, caller: &Caller) -> Result<bool, ApplyError> {
         Ok(match self.subject(caller)? {
             Subject::Unchecked => true,
@@ -156,7 +162,7 @@ impl AuthStore {
         })
     }
 
-    /// What a user may do to keys, whatever it asks with.
+    /// Returns the keys that `user` may access, without checking any credential.
     fn access_of(&self, user: &UserName) -> Access<'_> {
         match self.rights.of(user) {
             Some(rights) if rights.root => Access::Unrestricted,
@@ -180,8 +186,8 @@ impl AuthStore {
         }
     }
 
-    /// Whether the credential still speaks for the user. Certificates are ended by those who issue them, so here they
-    /// live even without a user; what such a caller may do is another question.
+    /// Whether `credential` is still valid for the user `name`. Only the issuer can revoke a certificate, so a
+    /// certificate is valid here even if the user does not exist. Permissions are checked separately.
     fn is_alive(&self, name: &UserName, credential: &Credential) -> bool {
         if planted(Bug::AuthRevisionIgnoredA) {
             return true;
@@ -208,9 +214,10 @@ impl AuthStore {
     }
 }
 
-/// The auth revision that must still be the newest one for the caller's data requests. Only a signed token has one: it
-/// says it itself, wherever it is verified. Whether a simple token still speaks for its user is known here, and so is what
-/// that user may do, so that what others have changed since the token was looked up is no reason to refuse anything.
+/// Returns the auth revision that must still be current for the caller's key-value requests to be accepted. Only a JWT
+/// has one, because its claim is the same on every member that verifies it. For a simple token, the state holds both
+/// the token's validity and the user's permissions, so unrelated auth changes since the lookup are no reason to reject
+/// a request.
 fn bound_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         Identity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
@@ -220,24 +227,25 @@ fn bound_revision(caller: &Caller) -> Option<u64> {
     }
 }
 
-/// [`ApplyError::PermissionDenied`] is the only refusal here.
+/// Permission checks on keys. They fail only with [`ApplyError::PermissionDenied`].
 impl Access<'_> {
-    /// May read `range`.
+    /// Checks that the caller may read `range`.
     pub(in crate::state) fn read(&self, range: &RawRange) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.read)
     }
 
-    /// May write `range`.
+    /// Checks that the caller may write `range`.
     pub(in crate::state) fn write(&self, range: &RawRange) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.write)
     }
 
-    /// May carry out `put`: write the key, write every key that is attached to its lease, and read the key if its previous
-    /// value is asked for.
+    /// Checks that the caller may execute `put`. It needs write permission on the key and on every key attached to the
+    /// put's lease, and read permission on the key if the previous value is requested.
     pub(in crate::state) fn put(&self, put: &Put, leases: &Leases) -> Result<(), ApplyError> {
         let key = RawRange::single(&put.key);
         self.write(&key)?;
-        // Whoever attaches a key to a lease decides when the others go: with its next renewal, or without it.
+        // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
+        // or not.
         if put.lease != 0 && !matches!(self, Access::Unrestricted) {
             let mut attached = leases.keys(put.lease);
             attached.try_for_each(|key| self.write(&RawRange::single(key)))?;
@@ -250,7 +258,8 @@ impl Access<'_> {
         }
     }
 
-    /// May carry out `delete`: write the range, and read it if what was deleted is asked for.
+    /// Checks that the caller may execute `delete`. It needs write permission on the range, and read permission if the
+    /// deleted pairs are requested.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
         if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
@@ -262,8 +271,9 @@ impl Access<'_> {
         }
     }
 
-    /// May carry out `txn`: all that it compares and all that *either* branch does, nested transactions included. Which
-    /// branch runs tells something about the keys, so it is not even decided before.
+    /// Checks that the caller may execute `txn`: all comparisons and *both* branches, including nested transactions.
+    /// The choice of branch would leak information about the keys, so the comparisons are not evaluated before this
+    /// check.
     pub(in crate::state) fn txn(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
         self.compares(&txn.compares)?;
         self.branch(&txn.success, leases)?;
@@ -325,8 +335,8 @@ mod tests {
         prefix_hash: [1; 32],
     };
 
-    /// A state in which `alice`, of epoch 5, has a token that says it was issued under `epoch`. Entries drop tokens
-    /// when the epoch moves, so the two differ only in an image that something went wrong with.
+    /// Returns a state in which `alice` has epoch 5 and a token that was issued at `epoch`. Apply revokes tokens when
+    /// the epoch changes, so the two differ only in a corrupt image.
     fn with_token_of(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,

@@ -1,5 +1,5 @@
-//! Logins: what the edge needs to compare a password, and what the log does with the outcome. No password and no token
-//! text comes here.
+//! The state machine's part of a login: it provides the record for the password comparison and applies the
+//! `Authenticate` entry. It never sees a password or the text of a token.
 
 use super::super::LoginRecord;
 use super::super::command::{Authenticate, TokenKey, TokenKind};
@@ -11,7 +11,7 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// What a login needs to know of a user; `None` if there is none.
+    /// Returns the password hash and epoch needed to check a login, or `None` for an unknown user.
     pub(in crate::state) fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.users.get(user).map(|record| LoginRecord {
             password: record.password.clone(),
@@ -20,11 +20,12 @@ impl AuthStore {
         })
     }
 
-    /// Issues a token, if the password that was compared is still the user's. The epoch says so: it moves with every
-    /// password change, and with the user's deletion and creation under the same name.
+    /// Issues a token if the user's epoch is the one at which the password was compared. The epoch changes with every
+    /// password change, and when the user is deleted and created again.
     ///
     /// # Errors
-    /// [`ApplyError::AuthNotEnabled`], [`ApplyError::AuthFailed`], [`ApplyError::TooManyTokens`].
+    /// Returns [`ApplyError::AuthNotEnabled`] if auth is disabled, [`ApplyError::AuthFailed`] if the user is unknown or
+    /// has no password, and [`ApplyError::TooManyTokens`] at the token limit.
     pub(in crate::state) fn authenticate(
         &mut self,
         index: u64,
@@ -50,7 +51,7 @@ impl AuthStore {
             return Ok(Response::AuthenticateAgain);
         }
         match kind {
-            // Signed where it is asked for, from what the epoch just confirmed; nothing is kept.
+            // The member that received the login signs the JWT. Nothing is stored.
             TokenKind::Jwt => Ok(Response::Admitted(self.revision)),
             TokenKind::Simple => {
                 self.make_room(&name, limits, effects)?;
@@ -80,7 +81,7 @@ mod tests {
         apply_as_cluster(state, op).unwrap()
     }
 
-    /// A login whose password was compared before it was changed.
+    /// Applies a login whose password was changed after the comparison.
     fn late_login() -> (State, Response) {
         let hash = |text: &'static str| PasswordHash(text.into());
         let root = UserAdd {

@@ -1,6 +1,6 @@
-//! The auth store: users, roles, tokens, the flag, and the revisions that say when they changed. Everything derived from
-//! the records (who may read and write what, which tokens a user has) is built by the same functions at every change
-//! and at [`AuthStore::restore`]. Who may ask for a change is decided in `authorize`, before anything here runs.
+//! The auth store: users, roles, tokens, the enabled flag and the auth revision. Derived data (each user's permissions
+//! and tokens) is built by the same functions on every change and in [`AuthStore::restore`]. `authorize` checks that
+//! the caller may make a change before any code here runs.
 
 mod authorize;
 mod login;
@@ -36,21 +36,21 @@ use token_table::TokenTable;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct AuthStore {
     enabled: bool,
-    /// Etcd's auth revision. Never falls.
+    /// The auth revision that clients see, as in etcd. It never decreases.
     revision: u64,
-    /// Counts every auth change, enables included.
+    /// Counter of auth changes. Unlike the auth revision, it also counts AuthEnable.
     generation: u64,
     /// Lower bound of every user's epoch.
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
     tokens: TokenTable,
-    /// Derived from users and roles.
+    /// Permission cache, derived from users and roles.
     rights: Rights,
 }
 
 impl AuthStore {
-    /// Builds the store from what is stored, with every derived structure.
+    /// Builds the auth store, including all derived structures, from stored records.
     pub(super) fn restore(
         meta: &Meta,
         users: BTreeMap<UserName, UserRecord>,
@@ -77,17 +77,17 @@ impl AuthStore {
         store
     }
 
-    /// For a planted bug, see [`super::State::keep_rights_of`].
+    /// Planted bug: see [`super::State::keep_rights_of`].
     pub(super) fn keep_rights_of(&mut self, before: &AuthStore) {
         self.rights.keep(&before.rights);
     }
 
-    /// For a planted bug, see [`super::State::forget_rights`].
+    /// Planted bug: see [`super::State::forget_rights`].
     pub(super) fn forget_rights(&mut self) {
         self.rights.forget();
     }
 
-    /// The users as they are stored.
+    /// Returns the users in their stored form.
     pub(super) fn users(&self) -> BTreeMap<UserName, UserRecord> {
         self.users
             .iter()
@@ -95,14 +95,14 @@ impl AuthStore {
             .collect()
     }
 
-    /// The roles as they are stored, by row.
+    /// Returns the roles in their stored form, by row name.
     pub(super) fn roles(&self) -> BTreeMap<RoleName, Vec<Permission>> {
         let rows = self.roles.iter().flat_map(|(name, role)| role.rows(name));
         rows.filter_map(|(row, permissions)| Some((row, permissions?)))
             .collect()
     }
 
-    /// The tokens as they are stored.
+    /// Returns the simple tokens in their stored form.
     pub(super) fn tokens(&self) -> BTreeMap<TokenKey, TokenRecord> {
         self.tokens
             .iter()
@@ -110,7 +110,7 @@ impl AuthStore {
             .collect()
     }
 
-    /// Fills in the auth part of `meta`.
+    /// Fills in the auth fields of `meta`.
     pub(super) fn describe(&self, meta: &mut Meta) {
         meta.auth_enabled = self.enabled;
         meta.auth_revision = self.revision;
@@ -118,7 +118,7 @@ impl AuthStore {
         meta.epoch_floor = self.epoch_floor;
     }
 
-    /// The hash of everything here, `meta` being the description of the same state.
+    /// Returns the hash of the auth store. `meta` must describe the same state.
     pub(super) fn hash(&self, meta: &Meta) -> u64 {
         let roles = self
             .roles
@@ -127,32 +127,32 @@ impl AuthStore {
         digest::of_auth(meta, self.users.iter(), roles, self.tokens.iter())
     }
 
-    /// A live token.
+    /// Returns the record of a simple token, if the token is live.
     pub(super) fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.tokens.get(key)
     }
 
-    /// The auth revision from which on a credential of `user` counts.
+    /// Returns the epoch of `user`: the auth revision from which the user's credentials are valid.
     fn epoch(&self, user: &UserRecord) -> u64 {
         user.created_revision
             .max(user.password_revision)
             .max(self.epoch_floor)
     }
 
-    /// Takes note of a change that clients can tell by the auth revision; gives the revision after it.
+    /// Records an auth change that increments the auth revision, and returns the new revision.
     fn revise(&mut self, effects: &mut Effects) -> u64 {
         self.revision += 1;
         self.change(effects);
         self.revision
     }
 
-    /// Takes note of a change.
+    /// Records an auth change: increments the generation and notifies watchers.
     fn change(&mut self, effects: &mut Effects) {
         self.generation += 1;
         effects.events.push(Event::AuthChanged);
     }
 
-    /// Stores a user or its removal, with the rights that follow.
+    /// Writes a user, or deletes it (`None`), and updates the permission cache.
     fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut Effects) {
         let before = match &user {
             Some(user) => self.users.insert(name.clone(), user.clone()),

@@ -1,4 +1,4 @@
-//! Questions about users and roles, each with its gate.
+//! Read-only queries about users and roles, each with its permission check.
 
 use super::super::command::{Caller, Permission, PermissionKind, RawRange};
 use super::super::name::{ROOT, RoleName, UserName};
@@ -7,10 +7,11 @@ use super::AuthStore;
 use bytes::Bytes;
 
 impl AuthStore {
-    /// The roles of a user, for an admin or the user itself.
+    /// Returns the roles of `user`. The caller must be an admin or that user.
     ///
     /// # Errors
-    /// The gate's, then [`ApplyError::UserNotFound`].
+    /// Returns an error if the caller is not authorised, and otherwise [`ApplyError::UserNotFound`] for an unknown
+    /// user.
     pub(in crate::state) fn user_get(
         &self,
         caller: &Caller,
@@ -20,20 +21,21 @@ impl AuthStore {
         Ok(self.user(user)?.roles.iter().cloned().collect())
     }
 
-    /// Every user's name, for an admin.
+    /// Returns the names of all users.
     ///
     /// # Errors
-    /// The gate's.
+    /// Returns an error if the caller is not an admin.
     pub(in crate::state) fn user_list(&self, caller: &Caller) -> Result<Vec<UserName>, ApplyError> {
         self.check_admin(caller)?;
         Ok(self.users.keys().cloned().collect())
     }
 
-    /// A role's permissions, for an admin or a holder. Role `root` answers with what it stands for, whatever was granted
-    /// to it.
+    /// Returns the permissions of `role`. The caller must be an admin or hold the role. The role `root` always reports
+    /// read-write access to all keys, regardless of what was granted to it.
     ///
     /// # Errors
-    /// The gate's, then [`ApplyError::RoleNotFound`].
+    /// Returns an error if the caller is not authorised, and otherwise [`ApplyError::RoleNotFound`] for an unknown
+    /// role.
     pub(in crate::state) fn role_get(
         &self,
         caller: &Caller,
@@ -54,10 +56,10 @@ impl AuthStore {
         Ok(record.permissions())
     }
 
-    /// Every role's name, for an admin.
+    /// Returns the names of all roles.
     ///
     /// # Errors
-    /// The gate's.
+    /// Returns an error if the caller is not an admin.
     pub(in crate::state) fn role_list(&self, caller: &Caller) -> Result<Vec<RoleName>, ApplyError> {
         self.check_admin(caller)?;
         Ok(self.roles.keys().cloned().collect())

@@ -1,6 +1,6 @@
-//! A set of keys as sorted, disjoint intervals that do not even touch: the union of what a user was granted. Because
-//! neighbours are merged when they are inserted, one lookup answers whether a request is covered, also across grants of
-//! different roles. There is no removal: a revoked range may still be granted elsewhere, so the set is built again.
+//! A set of keys stored as sorted, disjoint, non-adjacent intervals, used for the union of a user's permissions.
+//! Insertion merges neighbours, so a single lookup tells whether a request is covered, even by grants of different
+//! roles. There is no removal: another grant may still cover a revoked range, so the set is rebuilt instead.
 
 use crate::planted::{Bug, planted};
 use crate::state::key_range::{KeyRange, UpperBound};
@@ -10,15 +10,16 @@ use imbl::OrdMap;
 /// A union of key intervals. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RangeSet {
-    /// Start → end. No two intervals overlap or touch.
+    /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
     intervals: OrdMap<Start, UpperBound>,
 }
 
-/// An interval's first key, with its beginning beside it: most comparisons need no more, and a search among thousands of
-/// intervals would otherwise wait for memory at each step.
+/// The first key of an interval, with its leading bytes stored inline. Most comparisons need only those bytes, which
+/// avoids a cache miss at each step of a search through thousands of intervals.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Start {
-    /// The first bytes, filled up with zeros: where two of these differ, the keys differ alike.
+    /// The first 16 bytes of the key, padded with zeros. If two heads differ, the keys sort in the same order as the
+    /// heads.
     head: u128,
     key: Bytes,
 }
@@ -36,7 +37,8 @@ impl Start {
 }
 
 impl RangeSet {
-    /// Adds the keys of `range`. Logarithmic, amortised: an interval that is swallowed was inserted once.
+    /// Adds the keys of `range`. Takes amortised logarithmic time, because each interval that is merged away was
+    /// inserted once.
     pub(super) fn insert(&mut self, range: KeyRange) {
         if range.is_empty() {
             return;
@@ -61,8 +63,8 @@ impl RangeSet {
         self.intervals.insert(start, end);
     }
 
-    /// Whether every key of `range` belongs to the set. Of a range without keys its start must belong to it, as in etcd: programs
-    /// that compute their ranges ask for some that hold nothing.
+    /// Whether the set contains every key of `range`. For an empty range, the set must contain its start key, as in
+    /// etcd. Clients that compute their ranges do sometimes request empty ones.
     pub(super) fn covers(&self, range: &KeyRange) -> bool {
         if range.is_empty() {
             return self.covers(&KeyRange::single(&range.start));
@@ -70,17 +72,17 @@ impl RangeSet {
         if planted(Bug::RangeMergeEdgesB) {
             return self.covers_ends(range);
         }
-        // An interval that holds the start must also hold the rest, since the next one is separated by a gap; and an
-        // interval that ends before the start also ends before the range does.
+        // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
+        // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
         self.intervals
             .get_prev(&Start::new(&range.start))
             .is_some_and(|(_, end)| *end >= range.end)
     }
 }
 
-/// What planted bugs ask.
+/// Helpers that only planted bugs use.
 impl RangeSet {
-    /// Whether an interval of the set overlaps `range`, or meets it without a key in between.
+    /// Planted bug: whether an interval of the set overlaps `range` or is adjacent to it.
     pub(super) fn touches(&self, range: &KeyRange) -> bool {
         let start = Start::new(&range.start);
         let before = self.intervals.get_prev(&start);
@@ -89,7 +91,7 @@ impl RangeSet {
             || after.is_some_and(|(start, _)| range.end.reaches(&start.key))
     }
 
-    /// Whether the first keys of `range` and the last ones belong to the set, whatever lies between.
+    /// Planted bug: whether the set contains both ends of `range`, ignoring any gap in between.
     fn covers_ends(&self, range: &KeyRange) -> bool {
         let starts = self.intervals.get_prev(&Start::new(&range.start));
         let mut ends = self.intervals.iter();

@@ -1,5 +1,6 @@
-//! What each user may read and write, derived from users and roles so that a decision costs one lookup (etcd's unified
-//! cache, `server/auth/range_perm_cache.go`, but kept up incrementally: a change touches the users that it is about).
+//! Cache of the keys that each user may read and write, derived from users and roles so that a check costs one lookup.
+//! It corresponds to etcd's unified cache (`server/auth/range_perm_cache.go`), but is updated incrementally: a change
+//! touches only the affected users.
 
 use super::super::command::{PermissionKind, RawRange};
 use super::super::key_range::UpperBound;
@@ -10,27 +11,27 @@ use super::role::Role;
 use crate::planted::{Bug, planted};
 use imbl::{OrdMap, OrdSet};
 
-/// The rights of every user. Holds an entry for exactly the users that exist.
+/// The effective permissions of all users. It has an entry for exactly the users that exist.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Rights {
     by_user: OrdMap<UserName, UserRights>,
-    /// Who holds a role; no entry for a role that nobody holds.
+    /// The users that hold each role. A role without holders has no entry.
     holders: OrdMap<RoleName, OrdSet<UserName>>,
 }
 
-/// The union of what a user's roles allow.
+/// The union of the permissions of a user's roles.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::state) struct UserRights {
-    /// Whether the user holds role `root`, which stands above every range.
+    /// Whether the user holds the role `root`, which allows access to all keys.
     pub(super) root: bool,
-    /// What may be read.
+    /// Keys that the user may read.
     pub(super) read: RangeSet,
-    /// What may be written.
+    /// Keys that the user may write.
     pub(super) write: RangeSet,
 }
 
 impl Rights {
-    /// The rights of `user`; `None` if there is no such user.
+    /// Returns the permissions of `user`, or `None` if the user does not exist.
     pub(super) fn of(&self, user: &UserName) -> Option<&UserRights> {
         self.by_user.get(user)
     }
@@ -42,7 +43,7 @@ impl Rights {
             .is_some_and(|holders| holders.contains(user))
     }
 
-    /// The users that hold `role`, in order.
+    /// Returns the users that hold `role`, sorted by name.
     pub(super) fn holders(&self, role: &RoleName) -> Vec<UserName> {
         self.holders
             .get(role)
@@ -52,7 +53,8 @@ impl Rights {
             .collect()
     }
 
-    /// Builds the rights of one user anew from `user` (`None`: it is gone), given what it was `before` (`None`: new).
+    /// Rebuilds the cached permissions of one user. `before` is the old record (`None` for a new user), and `user` is
+    /// the new record (`None` for a deleted user).
     pub(super) fn set_user(
         &mut self,
         name: &UserName,
@@ -81,7 +83,7 @@ impl Rights {
         self.by_user.insert(name.clone(), rights);
     }
 
-    /// Adds one permission of `role` to everybody who holds it.
+    /// Adds a new permission of `role` to every user who holds the role.
     pub(super) fn grant(&mut self, role: &RoleName, range: &RawRange, kind: PermissionKind) {
         for holder in self.holders.get(role).into_iter().flatten() {
             let rights = self.by_user.get_mut(holder).expect("only users hold roles");
@@ -89,7 +91,8 @@ impl Rights {
         }
     }
 
-    /// For a planted bug: whoever is known has what it had `before`, as in a cache that is filled on demand.
+    /// Planted bug: users that exist in `before` keep the permissions they had there, like a lazily filled cache that
+    /// is never invalidated.
     pub(super) fn keep(&mut self, before: &Rights) {
         for (name, rights) in &before.by_user {
             if let Some(known) = self.by_user.get_mut(name) {
@@ -98,7 +101,7 @@ impl Rights {
         }
     }
 
-    /// For a planted bug: everybody is known and has nothing, as in a cache that nobody fills. Admins stay admins.
+    /// Planted bug: removes all key permissions from every user, like a cache that is never filled. Admins stay admins.
     pub(super) fn forget(&mut self) {
         let names: Vec<UserName> = self.by_user.keys().cloned().collect();
         for name in names {
@@ -111,7 +114,7 @@ impl Rights {
         }
     }
 
-    /// Takes note that `name` no longer holds `role`; what it may do stays as it is.
+    /// Removes `name` from the holders of `role`, without changing the user's cached permissions.
     pub(super) fn forget_holder(&mut self, name: &UserName, role: &RoleName) {
         let holders = self
             .holders
@@ -126,7 +129,7 @@ impl Rights {
 
 impl UserRights {
     fn grant(&mut self, range: &RawRange, kind: PermissionKind) {
-        // An image made elsewhere may hold ranges that are refused today; like in etcd they give nothing.
+        // An imported image may contain ranges that a grant would reject. As in etcd, they grant nothing.
         let Some(mut interval) = range.granted() else {
             return;
         };

@@ -1,5 +1,5 @@
-//! A role's permissions, and the rows in which they are stored. Most roles fit into one. A role with thousands of permissions would
-//! be written as a whole with each new one, and so has a row for each of many pages besides, of which a change writes one.
+//! A role's permissions and the rows in which they are stored. Most roles fit into one row. A large role is split into
+//! pages with one row each, so that a change rewrites one page instead of thousands of permissions.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::name::RoleName;
@@ -7,40 +7,43 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Permissions that stand in one row. Tests cross the limit all the time.
+/// Maximum number of permissions that a role stores in a single row. It is tiny in tests, so that they cross the limit
+/// often.
 const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 
-/// Permissions by range, so that one stands there once, whatever the number of grants; sorted by key, then end.
+/// Permission kinds by range, sorted by key and then by range end. Each range appears once, however often it is
+/// granted.
 type Permissions = OrdMap<RawRange, PermissionKind>;
 
-/// A row by name, as it has to be stored; without permissions: it is to be removed.
+/// A write to one row of a role: the row's name and its permissions, or `None` to delete the row.
 pub(super) type Row = (RoleName, Option<Vec<Permission>>);
 
-/// A role.
+/// A role's permissions, with their division into stored pages.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Role {
     permissions: Permissions,
-    /// The same in pages, if they do not stand in one row.
+    /// A copy of the permissions, grouped by page. Empty if the role fits into one row.
     pages: OrdMap<u8, Permissions>,
 }
 
 impl Role {
-    /// Every range with its kind, in order.
+    /// Iterates over the role's ranges and permission kinds in sorted order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&RawRange, &PermissionKind)> {
         self.permissions.iter()
     }
 
-    /// Whether it has a permission on just this range.
+    /// Whether the role has a permission on exactly this range.
     pub(super) fn has(&self, range: &RawRange) -> bool {
         self.permissions.contains_key(range)
     }
 
-    /// Every permission, in order.
+    /// Returns all permissions of the role in sorted order.
     pub(super) fn permissions(&self) -> Vec<Permission> {
         listed(&self.permissions)
     }
 
-    /// Gives the range this kind of permission, or none. Gives the kind that it had, and what is to be stored of the role `name`.
+    /// Sets the permission on `range`, or removes it if `kind` is `None`. Returns the previous kind and the rows to
+    /// write for the role `name`.
     pub(super) fn set(
         &mut self,
         name: &RoleName,
@@ -71,7 +74,7 @@ impl Role {
         (before, writes)
     }
 
-    /// Every row of the role `name`.
+    /// Returns all rows that store this role under `name`.
     pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = Row> {
         let page = |(page, permissions): (&u8, &Permissions)| {
             (row(name, *page), Some(listed(permissions)))
@@ -79,14 +82,14 @@ impl Role {
         self.first_row(name).chain(self.pages.iter().map(page))
     }
 
-    /// What removes every row of the role `name`.
+    /// Returns the writes that delete all rows of the role `name`.
     pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = Row> {
         let pages = self.pages.keys().map(|page| row(name, *page));
         let rows = std::iter::once(role_row(name)).chain(pages);
         rows.map(|row| (row, None))
     }
 
-    /// The row that each role has: everything, or nothing if that is in pages.
+    /// Returns the role's main row. It holds all permissions, or none if they are stored in pages.
     fn first_row(&self, name: &RoleName) -> impl Iterator<Item = Row> + use<> {
         let permissions = if self.pages.is_empty() {
             self.permissions()
@@ -97,7 +100,7 @@ impl Role {
     }
 }
 
-/// The permissions of a role, from however many rows.
+/// Returns the permissions of the role `name`, collected from all of its rows.
 #[cfg(test)]
 pub(in crate::state) fn permissions_of(
     rows: &BTreeMap<RoleName, Vec<Permission>>,
@@ -106,7 +109,7 @@ pub(in crate::state) fn permissions_of(
     roles(rows.clone()).get(name).map(Role::permissions)
 }
 
-/// The roles that these rows hold.
+/// Builds the roles from their stored rows.
 pub(super) fn roles(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdMap<RoleName, Role> {
     let mut roles: OrdMap<RoleName, Role> = OrdMap::new();
     for (row, permissions) in rows {
@@ -143,12 +146,12 @@ fn listed(permissions: &Permissions) -> Vec<Permission> {
     permissions.iter().map(permission).collect()
 }
 
-/// Depends on the range alone, so that a change concerns one page.
+/// Returns the page that stores `range`. It depends only on the range, so a change affects a single page.
 fn page_of(range: &RawRange) -> u8 {
     xxh3_64(&range.key).to_le_bytes()[0]
 }
 
-/// Each role with all its permissions, from however many rows.
+/// Merges stored rows into a map from each role to all of its permissions.
 pub(crate) fn whole_roles(
     rows: BTreeMap<RoleName, Vec<Permission>>,
 ) -> BTreeMap<RoleName, Vec<Permission>> {
@@ -158,22 +161,24 @@ pub(crate) fn whole_roles(
         .collect()
 }
 
-/// The name of a role's first row, in which all its permissions may stand: its own, with each zero byte doubled.
+/// Returns the name of a role's main row: the role name with each zero byte doubled.
 pub(crate) fn role_row(name: &RoleName) -> RoleName {
     name.as_str().replace('\0', "\0\0").into()
 }
 
-/// The name of a page's row: that of the first one, a single zero byte, and the page's number in two digits.
+/// Returns the name of a page's row: the name of the main row, a single zero byte, and the page number as two hex
+/// digits.
 fn row(name: &RoleName, page: u8) -> RoleName {
     format!("{}\0{page:02x}", role_row(name)).into()
 }
 
-/// The role that a row belongs to, and its page if it is not the first.
+/// Parses a row name into the role name and the page number, which is `None` for the main row.
 fn parse(row: &RoleName) -> (RoleName, Option<u8>) {
     let text = row.as_str();
     let page = text.len().checked_sub(3).and_then(|at| {
         let (name, page) = (text.get(..at)?, text.get(at..)?.strip_prefix('\0')?);
-        // An odd number of zero bytes: the last one is no part of the name.
+        // The separator is present only if the run of zero bytes has odd length, because zero bytes in the name are
+        // doubled.
         let zeros = name.bytes().rev().take_while(|byte| *byte == 0).count();
         let number = u8::from_str_radix(page, 16).ok()?;
         (zeros % 2 == 0).then_some((name, number))
@@ -190,7 +195,7 @@ mod tests {
         RawRange::single(&key.to_owned().into())
     }
 
-    /// Carries out what is to be stored.
+    /// Applies `writes` to the stored `rows`.
     fn store(rows: &mut BTreeMap<RoleName, Vec<Permission>>, writes: Vec<Row>) {
         for (name, row) in writes {
             match row {
@@ -211,7 +216,7 @@ mod tests {
         for (count, (key, kind)) in (1..).zip(grants.chain(revokes)) {
             let (before, writes) = role.set(&name, &range(key), kind);
             assert_eq!(before.is_none(), kind.is_some());
-            // Beyond one row a change writes one, except where the pages begin and end.
+            // A change writes one row, except when the role is split into pages or merged back.
             let edges = [ONE_ROW_MAX + 1, 80 - ONE_ROW_MAX];
             assert!(
                 writes.len() == 1 || edges.contains(&count),

@@ -1,4 +1,5 @@
-//! Changes to roles. Validation and its order are etcd's (`server/auth/store.go`); whoever asks has passed the gate.
+//! Changes to roles. The validations and their order follow etcd (`server/auth/store.go`). The caller has already been
+//! authorised.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::effects::Effects;
@@ -13,7 +14,7 @@ impl AuthStore {
     /// Creates a role without permissions.
     ///
     /// # Errors
-    /// [`ApplyError::RoleEmpty`], [`ApplyError::RoleAlreadyExist`].
+    /// Returns [`ApplyError::RoleEmpty`] for an empty name and [`ApplyError::RoleAlreadyExist`] if the role exists.
     pub(in crate::state) fn role_add(
         &mut self,
         name: RoleName,
@@ -32,10 +33,11 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Deletes a role and takes it from every user.
+    /// Deletes a role and revokes it from every user.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for `root` while auth is on, [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] for `root` while auth is enabled, and [`ApplyError::RoleNotFound`] for
+    /// an unknown role.
     pub(in crate::state) fn role_delete(
         &mut self,
         name: RoleName,
@@ -67,12 +69,12 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Adds a permission to a role. A range that the role has already takes the new kind; the auth revision grows even
-    /// if the kind is the old one.
+    /// Grants a permission to a role. If the role already has a permission on the same range, the new kind replaces it.
+    /// The auth revision is incremented even if the kind is unchanged.
     ///
     /// # Errors
-    /// [`ApplyError::PermissionNotGiven`], [`ApplyError::InvalidAuthMgmt`] for a range that holds no key,
-    /// [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::PermissionNotGiven`] if `permission` is `None`, [`ApplyError::InvalidAuthMgmt`] for an
+    /// empty range, and [`ApplyError::RoleNotFound`] for an unknown role.
     pub(in crate::state) fn role_grant_permission(
         &mut self,
         name: RoleName,
@@ -88,17 +90,18 @@ impl AuthStore {
         let range = detached(&range);
         let before = self.set_permission(&name, &range, Some(kind), effects);
         match before {
-            // Only a kind that changes can take something away.
+            // Only a change of kind can reduce access, so only that case needs a rebuild.
             Some(before) if before != kind => self.rebuild_holders(&name),
             Some(_) | None => self.rights.grant(&name, &range, kind),
         }
         Ok(())
     }
 
-    /// Takes the permission on exactly this key and range end from a role, whatever its kind.
+    /// Revokes a role's permission on exactly this key and range end, regardless of its kind.
     ///
     /// # Errors
-    /// [`ApplyError::RoleNotFound`], [`ApplyError::PermissionNotGranted`].
+    /// Returns [`ApplyError::RoleNotFound`] for an unknown role and [`ApplyError::PermissionNotGranted`] if the role
+    /// has no such permission.
     pub(in crate::state) fn role_revoke_permission(
         &mut self,
         name: RoleName,
@@ -114,12 +117,12 @@ impl AuthStore {
         Ok(())
     }
 
-    /// An existing role.
+    /// Looks up a role, or fails with `RoleNotFound`.
     pub(super) fn role(&self, name: &RoleName) -> Result<&Role, ApplyError> {
         self.roles.get(name).ok_or(ApplyError::RoleNotFound)
     }
 
-    /// Gives a range of an existing role this kind of permission, or none; gives the kind that it had.
+    /// Sets or removes (`None`) the permission of an existing role on `range`, and returns the previous kind.
     fn set_permission(
         &mut self,
         name: &RoleName,
@@ -133,7 +136,7 @@ impl AuthStore {
         before
     }
 
-    /// Builds the rights of everybody who holds `role` anew, after the role lost something.
+    /// Rebuilds the cached permissions of every holder of `role`, after the role has lost a permission.
     fn rebuild_holders(&mut self, role: &RoleName) {
         for holder in self.rights.holders(role) {
             let user = self.users.get(&holder);
@@ -143,14 +146,14 @@ impl AuthStore {
     }
 }
 
-/// Says what is to be stored.
+/// Adds the writes of role rows to `effects`.
 fn store(rows: impl IntoIterator<Item = Row>, effects: &mut Effects) {
     let writes = rows.into_iter();
     let writes = writes.map(|(name, permissions)| Write::Role(name, permissions));
     effects.writes.extend(writes);
 }
 
-/// A copy that does not keep the message alive whose slice the range is.
+/// Copies the bytes of `range`, so that it no longer keeps the buffer of the whole request alive.
 fn detached(range: &RawRange) -> RawRange {
     RawRange {
         key: Bytes::copy_from_slice(&range.key),

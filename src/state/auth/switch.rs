@@ -1,4 +1,4 @@
-//! Switching auth on and off.
+//! Enabling and disabling auth.
 
 use super::super::effects::Effects;
 use super::super::name::{ROOT, RoleName, UserName};
@@ -7,20 +7,22 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub(in crate::state) fn enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Etcd's auth revision.
+    /// Returns the current auth revision.
     pub(in crate::state) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Switches auth on; nothing happens if it is on. The auth revision stays, as in etcd; the generation grows.
+    /// Enables auth, or does nothing if it is already enabled. The generation is incremented, but the auth revision is
+    /// not, as in etcd.
     ///
     /// # Errors
-    /// [`ApplyError::RootUserNotExist`], [`ApplyError::RootRoleNotExist`]: nobody could switch it off again.
+    /// Returns [`ApplyError::RootUserNotExist`] or [`ApplyError::RootRoleNotExist`] if there is no user `root` with the
+    /// role `root`, which is needed to disable auth again.
     pub(in crate::state) fn enable(&mut self, effects: &mut Effects) -> Result<(), ApplyError> {
         if self.enabled {
             return Ok(());
@@ -37,7 +39,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Switches auth off, drops every token and ends every other credential; nothing happens if it is off.
+    /// Disables auth, deletes all simple tokens and invalidates all JWTs. Does nothing if auth is already disabled.
     pub(in crate::state) fn disable(&mut self, effects: &mut Effects) {
         if !self.enabled {
             return;

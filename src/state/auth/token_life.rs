@@ -1,5 +1,5 @@
-//! How simple tokens go on living, expire, and make room. There is no time here: that a token was used, or has not been
-//! for long, is what entries say.
+//! Refresh, expiry and eviction of simple tokens. This module has no clock: log entries report that a token was used or
+//! has been idle for too long.
 
 use super::super::command::{TokenKey, TokenLimits};
 use super::super::effects::Effects;
@@ -9,7 +9,7 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// Takes note, at log index `index`, that tokens have been used. Those that are gone stay gone.
+    /// Records that the tokens `keys` were refreshed at log index `index`. Tokens that no longer exist are ignored.
     pub(in crate::state) fn token_refresh(
         &mut self,
         index: u64,
@@ -24,7 +24,8 @@ impl AuthStore {
         }
     }
 
-    /// Ends tokens, but not those of which a use has been reported since they were found to be due: the count says so.
+    /// Expires the tokens in `due`. A token is kept if its refresh count differs from the listed one, which means that
+    /// it was used after the expiry was proposed.
     pub(in crate::state) fn token_expire(
         &mut self,
         due: &[(TokenKey, u64)],
@@ -41,7 +42,8 @@ impl AuthStore {
         }
     }
 
-    /// The tokens last refreshed at `index` or before it, with their counts of reported uses; the longest unused first.
+    /// Returns the tokens that were last refreshed at or before log index `index`, least recently refreshed first. Each
+    /// comes with its refresh count.
     pub(in crate::state) fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -52,11 +54,11 @@ impl AuthStore {
             .map(|(key, token)| (*key, token.refresh_count))
     }
 
-    /// Makes room for one more token of `user`. A user's tokens make room for each other; those of others never do, so
-    /// that no user can log another one out.
+    /// Enforces the token limits before a new token is issued to `user`. Only the user's own tokens are evicted, so
+    /// that no user can log out another.
     ///
     /// # Errors
-    /// [`ApplyError::TooManyTokens`]; nothing has been done then.
+    /// Returns [`ApplyError::TooManyTokens`] if the total limit would be exceeded. No token is evicted in that case.
     pub(super) fn make_room(
         &mut self,
         user: &UserName,
@@ -66,7 +68,7 @@ impl AuthStore {
         let (held, live) = (self.tokens.held_by(user), self.tokens.live());
         let superfluous = match limits.per_user {
             0 => 0,
-            // More than one if the limit has been lowered.
+            // More than one token is evicted if the limit has been lowered.
             limit => (held + 1).saturating_sub(limit).min(held),
         };
         if limits.total != 0 && live - superfluous >= limits.total {
@@ -86,7 +88,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Ends one token, if it lives.
+    /// Deletes a token if it exists.
     fn drop_token(&mut self, key: &TokenKey, effects: &mut Effects) {
         if self.tokens.remove(key).is_some() {
             effects.writes.push(Write::Token(*key, None));
@@ -101,7 +103,8 @@ mod tests {
     use crate::state::tests::folded_store::apply_as_cluster as apply;
     use crate::state::*;
 
-    /// A state with auth on and three tokens of one user, of log indices 1 to 3, under a limit of three for each user.
+    /// Returns a state with auth enabled and one user with three tokens, issued at log indices 1 to 3. The per-user
+    /// limit is three.
     fn three_tokens(bug: Option<Bug>) -> State {
         plant(bug);
         let user = UserRecord {
@@ -144,8 +147,8 @@ mod tests {
         }
     }
 
-    /// Log indices of the live tokens' logins, after what `bug` made of a refreshed token's late expiry and of a login
-    /// beyond the limit.
+    /// Refreshes token 1, applies a stale expiry of it, and logs in beyond the limit, with `bug` planted. Returns the
+    /// log indices of the remaining tokens.
     fn living(bug: Option<Bug>) -> Vec<u64> {
         let mut state = three_tokens(bug);
         apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();
@@ -167,7 +170,7 @@ mod tests {
 
     #[test]
     fn planted_a_login_ends_the_newest_other_token() {
-        // The refreshed token is the newest in the order of use.
+        // The refreshed token is the most recently used one.
         assert_eq!(living(Some(Bug::TokenLifetimeC)), [2, 3, 6]);
     }
 }

@@ -1,6 +1,6 @@
-//! Live simple tokens: by key, by user, and in the order in which they were last refreshed. It knows no time: what dies
-//! does so by a log entry. But log order is the order of time on every member, so whoever knows when it applied an index
-//! also knows how long the tokens before it have not been refreshed.
+//! The table of live simple tokens, indexed by key, by user and by last refresh. It has no clock: tokens expire only
+//! through log entries. Log order matches time order on every member, so a member that knows when it applied an index
+//! also knows how long the tokens refreshed before that index have been idle.
 
 use super::super::command::TokenKey;
 use super::super::name::UserName;
@@ -8,16 +8,16 @@ use super::super::record::TokenRecord;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// A token's place in the order of refreshing: the log index of its last report of use, or of its login.
+/// Sort key of a token in refresh order: the log index of its last refresh or its login, and its key.
 type Place = (u64, TokenKey);
 
-/// The tokens. Clones share structure.
+/// All live simple tokens. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TokenTable {
     by_key: OrdMap<TokenKey, TokenRecord>,
-    /// Derived from `by_key`: the longest unused first.
+    /// All tokens, least recently refreshed first. Derived from `by_key`.
     by_refresh: OrdSet<Place>,
-    /// Derived from `by_key`: the longest unused first; no entry for a user without tokens.
+    /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens has no entry.
     by_user: OrdMap<UserName, OrdSet<Place>>,
 }
 
@@ -31,12 +31,12 @@ impl TokenTable {
         table
     }
 
-    /// Every token, in the order of logins.
+    /// Iterates over all tokens in login order.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&TokenKey, &TokenRecord)> {
         self.by_key.iter()
     }
 
-    /// Every token, the longest unused first.
+    /// Iterates over all tokens, least recently refreshed first.
     pub(super) fn by_refresh(&self) -> impl Iterator<Item = (&TokenKey, &TokenRecord)> {
         self.by_refresh.iter().map(|(_, key)| {
             let record = self.by_key.get(key);
@@ -44,32 +44,32 @@ impl TokenTable {
         })
     }
 
-    /// A live token.
+    /// Returns the record of a token, if the token is live.
     pub(super) fn get(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.by_key.get(key)
     }
 
-    /// How many tokens live.
+    /// Returns the number of live tokens.
     pub(super) fn live(&self) -> u64 {
         self.by_key.len() as u64
     }
 
-    /// How many of them are the user's.
+    /// Returns the number of live tokens of `user`.
     pub(super) fn held_by(&self, user: &UserName) -> u64 {
         self.by_user.get(user).map_or(0, |held| held.len() as u64)
     }
 
-    /// The user's token that has been unused for longest.
+    /// Returns the least recently refreshed token of `user`.
     pub(super) fn longest_unused_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_min()?.1)
     }
 
-    /// The user's token that was refreshed last.
+    /// Planted bug: returns the most recently refreshed token of `user`, to be evicted in place of the oldest.
     pub(super) fn newest_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
 
-    /// Adds a token, whose key is new since it holds the login's log index.
+    /// Adds a token. Its key must be new, which holds because the key contains the log index of the login.
     pub(super) fn insert(&mut self, key: TokenKey, record: TokenRecord) {
         let place = (record.refresh_index, key);
         self.by_refresh.insert(place);
@@ -81,7 +81,8 @@ impl TokenTable {
         assert!(replaced.is_none(), "one log entry makes one token");
     }
 
-    /// Counts a use of a live token, reported at log index `index`; gives what is now known of it.
+    /// Records a refresh of a token at log index `index`. Returns the updated record, or `None` if the token does not
+    /// exist.
     pub(super) fn refresh(&mut self, key: &TokenKey, index: u64) -> Option<&TokenRecord> {
         let mut record = self.remove(key)?;
         record.refresh_count += 1;
@@ -90,7 +91,7 @@ impl TokenTable {
         self.by_key.get(key)
     }
 
-    /// Drops a token; gives what was known of it.
+    /// Removes a token and returns its record.
     pub(super) fn remove(&mut self, key: &TokenKey) -> Option<TokenRecord> {
         let record = self.by_key.remove(key)?;
         let place = (record.refresh_index, *key);
@@ -106,7 +107,7 @@ impl TokenTable {
         Some(record)
     }
 
-    /// Drops the tokens of `user`; gives their keys, the longest unused first.
+    /// Removes all tokens of `user` and returns their keys, least recently refreshed first.
     pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<TokenKey> {
         let places: Vec<Place> = self.by_user.remove(user).into_iter().flatten().collect();
         for place in &places {
@@ -116,7 +117,7 @@ impl TokenTable {
         places.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Moves the tokens of `user` to another epoch; gives them as they are now.
+    /// Planted bug: moves the tokens of `user` to `epoch`, which keeps them valid. Returns the updated records.
     pub(super) fn rebind(&mut self, user: &UserName, epoch: u64) -> Vec<(TokenKey, TokenRecord)> {
         let places = self.by_user.get(user).into_iter().flatten();
         let mut rebound = Vec::new();
@@ -129,7 +130,7 @@ impl TokenTable {
         rebound
     }
 
-    /// Drops every token; gives their keys, in the order of logins.
+    /// Removes all tokens and returns their keys in login order.
     pub(super) fn clear(&mut self) -> Vec<TokenKey> {
         self.by_user.clear();
         self.by_refresh.clear();

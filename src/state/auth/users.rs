@@ -1,4 +1,5 @@
-//! Changes to users. Validation and its order are etcd's (`server/auth/store.go`); whoever asks has passed the gate.
+//! Changes to users. The validations and their order follow etcd (`server/auth/store.go`). The caller has already been
+//! authorised.
 
 use super::super::command::UserAdd;
 use super::super::effects::Effects;
@@ -13,7 +14,7 @@ impl AuthStore {
     /// Creates a user without roles.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::UserAlreadyExist`].
+    /// Returns [`ApplyError::UserEmpty`] for an empty name and [`ApplyError::UserAlreadyExist`] if the user exists.
     pub(in crate::state) fn user_add(
         &mut self,
         add: UserAdd,
@@ -50,7 +51,8 @@ impl AuthStore {
     /// Deletes a user and its tokens.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for `root` while auth is on, [`ApplyError::UserNotFound`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] for `root` while auth is enabled, and [`ApplyError::UserNotFound`] for
+    /// an unknown user.
     pub(in crate::state) fn user_delete(
         &mut self,
         name: UserName,
@@ -68,11 +70,11 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Replaces a user's password and drops its tokens. A user without password stays so, but its epoch moves: whoever
-    /// asked for the change wants older credentials to end.
+    /// Replaces a user's password and revokes the user's tokens. A `no_password` user does not get a password, but its
+    /// epoch still advances, because the caller expects the change to invalidate older credentials.
     ///
     /// # Errors
-    /// [`ApplyError::UserNotFound`].
+    /// Returns [`ApplyError::UserNotFound`] for an unknown user.
     pub(in crate::state) fn user_change_password(
         &mut self,
         name: UserName,
@@ -93,10 +95,11 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Gives a role to a user; nothing happens if it has the role. Role `root` needs no record.
+    /// Grants a role to a user, or does nothing if the user already holds it. The role `root` can be granted without
+    /// being created first.
     ///
     /// # Errors
-    /// [`ApplyError::UserNotFound`], [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::UserNotFound`] for an unknown user and [`ApplyError::RoleNotFound`] for an unknown role.
     pub(in crate::state) fn user_grant_role(
         &mut self,
         name: UserName,
@@ -114,11 +117,12 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for role `root` of user `root` while auth is on, [`ApplyError::UserNotFound`],
-    /// [`ApplyError::RoleNotGranted`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] for the role `root` of the user `root` while auth is enabled,
+    /// [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::RoleNotGranted`] if the user does not hold
+    /// the role.
     pub(in crate::state) fn user_revoke_role(
         &mut self,
         name: UserName,
@@ -138,12 +142,12 @@ impl AuthStore {
         Ok(())
     }
 
-    /// An existing user.
+    /// Looks up a user, or fails with `UserNotFound`.
     pub(super) fn user(&self, name: &UserName) -> Result<&UserRecord, ApplyError> {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
     }
 
-    /// What planted bugs do in place of dropping a user's tokens: lets them live on in a new epoch.
+    /// Planted bug: keeps a user's tokens valid in the new `epoch` instead of revoking them.
     pub(super) fn keep_tokens(&mut self, name: &UserName, epoch: u64, effects: &mut Effects) {
         let kept = self.tokens.rebind(name, epoch).into_iter();
         effects

@@ -1,5 +1,5 @@
-//! The log entry of a compaction: revisions below one can no longer be read. The versions that this makes obsolete stay in the index
-//! and the store until a [`Sweep`](super::Sweep) removes them.
+//! Applies a compaction entry, after which older revisions can no longer be read. The obsolete versions stay in the
+//! index and the store until a [`Sweep`](super::Sweep) removes them.
 
 use super::super::effects::Effects;
 use super::super::outcome::{ApplyError, Write};
@@ -7,12 +7,12 @@ use super::super::version::Version;
 use super::index::KvIndex;
 use crate::planted::{Bug, planted};
 
-/// Makes `revision` the oldest that can be read. Revision 0 is below every other, so compacting there takes nothing
-/// away, and works once, as in etcd.
+/// Makes `revision` the oldest readable revision. As in etcd, compacting at revision 0 removes nothing and succeeds
+/// once.
 ///
 /// # Errors
-/// [`ApplyError::Compacted`] if it is not above the oldest already, [`ApplyError::FutureRevision`] if it does not exist
-/// yet.
+/// Returns [`ApplyError::Compacted`] if `revision` is not above the compacted revision, and
+/// [`ApplyError::FutureRevision`] if it does not exist yet.
 pub(in crate::state) fn compact(
     index: &mut KvIndex,
     revision: i64,
@@ -29,8 +29,9 @@ pub(in crate::state) fn compact(
         index.compact_revision = revision;
         return Ok(());
     }
-    // Older members remove everything with the entry, and the digest covers what they remove.
-    // A watch may start at `revision`, and must get its deletions. Older members remove them, and all must remove the same.
+    // Members before 0.4 remove all obsolete versions while applying the entry, and the digest covers the removals, so
+    // all members must remove the same ones. A watch may start at `revision` and needs its tombstones, but members
+    // before 0.3 remove those too.
     let last = if cluster >= Version::V0_3 {
         revision - 1
     } else {
@@ -47,7 +48,8 @@ mod tests {
     use crate::state::lease::Leases;
     use crate::state::{KvRecord, KvRevision};
 
-    /// The revisions that are left of a put at 2 and its deletion at 3, after each compaction.
+    /// Starts with a put at revision 2 and its deletion at 3, and compacts at 3 and then at 4. Returns the revisions
+    /// that remain after each compaction.
     fn left(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {

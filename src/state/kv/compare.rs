@@ -1,4 +1,4 @@
-//! A transaction's comparisons, as etcd's `server/etcdserver/txn/txn.go` evaluates them.
+//! Evaluates the comparisons of a transaction, following etcd's `server/etcdserver/txn/txn.go`.
 
 use super::super::command::{Compare, Operand, Relation, Txn};
 use super::super::values::{ValueError, Values};
@@ -7,7 +7,7 @@ use super::version::KeyMeta;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-/// Whether every comparison of `txn` holds for the keys as they are.
+/// Whether every comparison of `txn` holds for the current keys.
 pub(super) fn all_hold(kv: &KvIndex, txn: &Txn, values: &dyn Values) -> Result<bool, ValueError> {
     for compare in &txn.compares {
         if !holds(kv, compare, values)? {
@@ -34,8 +34,8 @@ fn holds(kv: &KvIndex, compare: &Compare, values: &dyn Values) -> Result<bool, V
     Ok(true)
 }
 
-/// What is not there has all numbers zero. It has no value either, but an empty value would be one, so every
-/// comparison of values fails.
+/// Evaluates a comparison on a missing key, whose numeric fields all count as zero. A missing value is not the same as
+/// an empty one, so every value comparison fails.
 fn holds_for_absent(compare: &Compare) -> bool {
     match compare.operand {
         Operand::Version(operand)

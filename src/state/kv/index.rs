@@ -1,5 +1,5 @@
-//! The multi-version key index: which versions a key has and where their values lie. It holds no values, decides
-//! nothing about permissions, and is a pure function of the records that were written.
+//! The multi-version key index, which records the versions of each key and the revisions under which their values are
+//! stored. It holds no values, checks no permissions, and is a pure function of the written records.
 
 use super::super::command::RawRange;
 use super::super::lease::Leases;
@@ -12,17 +12,17 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// At which revision to look.
+/// The revision at which a read sees the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) enum ReadAt {
-    /// At everything written so far, this entry's own changes included.
+    /// The latest state, including the changes of the entry that is being applied.
     Newest,
-    /// At the end of this revision.
+    /// The state at the end of this revision.
     Revision(i64),
 }
 
 impl ReadAt {
-    /// The last revision that is seen.
+    /// Returns the highest revision that the read can see.
     fn last(self) -> i64 {
         match self {
             ReadAt::Newest => i64::MAX,
@@ -31,26 +31,26 @@ impl ReadAt {
     }
 }
 
-/// Every version of every key. Clones share structure.
+/// Index of all versions of all keys. Clones share structure.
 #[derive(Clone, Debug)]
 pub(in crate::state) struct KvIndex {
-    /// Newest complete revision; 1 for an empty store.
+    /// Latest complete revision; 1 for an empty store.
     pub(in crate::state) revision: i64,
-    /// Revisions below this one are gone; -1 as long as nothing was compacted.
+    /// Revisions below this one have been compacted. It is -1 before the first compaction.
     pub(in crate::state) compact_revision: i64,
     /// Live leases, with the keys attached to them.
     pub(in crate::state) leases: Leases,
-    /// The newest version of every key, tombstones too.
+    /// The latest version of every key, including tombstones.
     pub(super) newest: Tree,
-    /// All older ones, by the key's id.
+    /// All superseded versions, by key id and revision.
     pub(super) older: OrdMap<(u64, KvRevision), Superseded>,
-    /// Ids that keys have been given.
+    /// The next unused key id.
     ids: u64,
     /// Number of obsolete tombstones that have moved to `older` because their key was created again.
     pub(super) moved_tombstones: u64,
 }
 
-/// Ids say nothing about the state: they depend on when a member started.
+/// Key ids are not compared, because they depend on when a member started.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
         let small = |index: &KvIndex| (index.revision, index.compact_revision);
@@ -61,7 +61,7 @@ impl PartialEq for KvIndex {
 }
 
 impl KvIndex {
-    /// Builds the index from stored records, whose values are not looked at.
+    /// Builds the index from stored records, ignoring their values.
     pub(in crate::state) fn restore(
         revision: i64,
         compact_revision: i64,
@@ -77,7 +77,8 @@ impl KvIndex {
             ids: 0,
             moved_tombstones: 0,
         };
-        // Sorted, the keys fill one leaf after the other. The sort is stable, so the versions of a key stay in order.
+        // Sorted keys let the bulk load fill one leaf after another. The sort is stable, so the versions of a key stay
+        // in order.
         let mut sorted: Vec<_> = records
             .iter()
             .map(|(at, record)| (&record.key[..], at, record))
@@ -105,13 +106,13 @@ impl KvIndex {
         index
     }
 
-    /// How many keys there are.
+    /// Returns the number of live keys.
     pub(in crate::state) fn key_count(&self) -> usize {
         self.newest.live()
     }
 
-    /// The records in order of revision, without values. Obsolete ones are left out, so that the result does not depend on how far
-    /// this member has come with removing them.
+    /// Returns the records in revision order, without values. Obsolete versions are omitted, so that the result does
+    /// not depend on the progress of this member's sweep.
     pub(in crate::state) fn records(&self) -> BTreeMap<KvRevision, KvRecord> {
         let mut records = BTreeMap::new();
         let compacted = self.compact_revision;
@@ -129,7 +130,7 @@ impl KvIndex {
         records
     }
 
-    /// Takes note of one version. Versions arrive in order of revision.
+    /// Adds one version of a key to the index. Versions must be added in revision order.
     pub(in crate::state) fn record(&mut self, at: KvRevision, record: &KvRecord) {
         let version = Version::of(record);
         let id = self.ids;
@@ -150,15 +151,15 @@ impl KvIndex {
         // A tombstone has no lease.
         let lease_before = previous.map_or(0, |latest| latest.version.lease);
         if lease_before != version.lease {
-            // A key that comes with a request is a slice of the whole message; keeping it would keep the value in memory.
+            // Copy the key: it is a slice of the whole request, so keeping it would keep the value in memory.
             let key = Bytes::copy_from_slice(&record.key);
             self.leases.attach(&key, lease_before, version.lease);
         }
     }
 
-    /// Takes away what nobody can read once revisions below this one are gone: of each key, everything before its last
-    /// version at the revision, and that as well if it is a tombstone. Versions after revision `last` stay. Says what it took,
-    /// in order of revision.
+    /// Compacts the index to `revision` in one step, and returns the removed versions in revision order. For each key,
+    /// it removes the versions before the one that is current at `revision`, and that one too if it is a tombstone.
+    /// Versions newer than `last` are kept.
     pub(in crate::state) fn forget_before(&mut self, revision: i64, last: i64) -> Vec<KvRevision> {
         let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
         let is_gone = |at: &KvRevision, old: &Superseded| {
@@ -181,13 +182,13 @@ impl KvIndex {
         revisions
     }
 
-    /// The key's live version.
+    /// Returns the latest version of `key`, or `None` if the key does not exist.
     pub(in crate::state) fn newest(&self, key: &[u8]) -> Option<KeyMeta> {
         let latest = self.newest.get(key)?;
         latest.version.live(latest.at)
     }
 
-    /// Calls `visit` with the keys of `range` that are alive at `read`, in key order, until it breaks off.
+    /// Calls `visit` in key order for each key of `range` that exists at `read`, until `visit` breaks.
     pub(in crate::state) fn visit(
         &self,
         range: &RawRange,
@@ -212,7 +213,8 @@ impl KvIndex {
         self.newest.visit(&interval, see);
     }
 
-    /// How many keys of `range` are alive at `read`. Looks only at those that have changed since.
+    /// Counts the keys of `range` that exist at `read`. Subtrees that have not changed since that revision are counted
+    /// without a scan.
     pub(in crate::state) fn count(&self, range: &RawRange, read: ReadAt) -> usize {
         let interval = range.interval();
         if interval.is_empty() {
@@ -222,7 +224,7 @@ impl KvIndex {
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
-    /// The version of a key that `read` sees, if it is a live one.
+    /// Returns the version of a key that is visible at `read`, or `None` if the key did not exist then.
     fn alive_at(&self, latest: &Latest, read: ReadAt) -> Option<KeyMeta> {
         let last = read.last();
         if latest.at.main <= last {
@@ -234,7 +236,7 @@ impl KvIndex {
     }
 }
 
-/// Places of a key's older versions up to a revision.
+/// Returns the range of `older` that holds the versions of the key `id` up to `revision`.
 fn versions_until(id: u64, revision: i64) -> std::ops::RangeInclusive<(u64, KvRevision)> {
     let first = KvRevision {
         main: i64::MIN,

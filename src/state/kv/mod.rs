@@ -1,5 +1,5 @@
-//! Keys and their versions: the index, reads, and what puts, deletions and transactions do to it. Permissions are
-//! decided before anything here runs; only existence, leases and revisions are checked here.
+//! The multi-version key-value state: the index, range reads, puts, deletions and transactions. Permissions are checked
+//! before any code here runs. This module checks only the existence of keys, leases and revisions.
 
 mod compact;
 mod compare;

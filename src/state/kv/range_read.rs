@@ -1,5 +1,5 @@
-//! Range reads, as etcd's `server/etcdserver/txn/range.go` answers them: select, filter, sort, limit, then fetch values.
-//! The count is that of the whole range, whatever is filtered or cut.
+//! Range reads, following etcd's `server/etcdserver/txn/range.go`: select, filter, sort, limit, then fetch values. The
+//! count covers the whole range, regardless of filters and limit.
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, Found, KeyValue};
@@ -10,11 +10,11 @@ use bytes::Bytes;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-/// A range read of a complete revision.
+/// Reads a range outside a write transaction, so that it sees only complete revisions.
 ///
 /// # Errors
-/// [`ApplyError::FutureRevision`] and [`ApplyError::Compacted`] for a revision that does not exist yet or is gone;
-/// [`ReadError::Value`].
+/// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+/// [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
@@ -27,7 +27,7 @@ pub(in crate::state) fn read_range(
         ReadAt::Revision(revision) if revision < kv.compact_revision => {
             Err(ApplyError::Compacted.into())
         }
-        // The current keys are the newest revision's, and cheaper to walk.
+        // A read at the latest revision can use the current keys, which are cheaper to scan.
         ReadAt::Revision(revision) if revision == kv.revision => {
             Ok(select(kv, range, ReadAt::Newest, values)?)
         }
@@ -35,9 +35,9 @@ pub(in crate::state) fn read_range(
     }
 }
 
-/// Whether the revision that a read in a transaction asks for exists and is still there. There a negative one is a
-/// revision as well, gone since the first compaction, while a read by itself takes it for the newest (etcd's
-/// `server/etcdserver/txn/txn.go`, `checkRange`).
+/// Checks that the revision of a read inside a transaction exists and has not been compacted. Inside a transaction, a
+/// negative revision is taken literally and fails after the first compaction. A standalone read treats it as the latest
+/// revision (etcd's `server/etcdserver/txn/txn.go`, `checkRange`).
 pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyError> {
     match range.revision {
         0 => Ok(()),
@@ -47,7 +47,7 @@ pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyErr
     }
 }
 
-/// Where `range` reads; zero and less mean the newest.
+/// Returns the revision at which `range` reads. Zero or less means the latest.
 pub(super) fn read_at(range: &Range) -> ReadAt {
     if range.revision > 0 {
         ReadAt::Revision(range.revision)
@@ -56,7 +56,7 @@ pub(super) fn read_at(range: &Range) -> ReadAt {
     }
 }
 
-/// The answer to `range` at `read`, whose revision has been checked.
+/// Executes `range` at `read`. The caller must have checked the revision.
 pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
@@ -64,7 +64,7 @@ pub(super) fn select(
     values: &dyn Values,
 ) -> Result<Found, ValueError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
-    // In key order and unfiltered, one key beyond the limit is enough to know that there are more.
+    // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
     let in_key_order = range.sort.is_none() && !is_filtered(range);
     let kept_max = limit
         .filter(|_| in_key_order)
@@ -124,7 +124,7 @@ fn counted(keys: usize) -> i64 {
     i64::try_from(keys).expect("keys fit in memory")
 }
 
-/// A version as clients see it.
+/// Builds the key-value pair that clients see for one version of a key.
 pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
     let KeyMeta {
         at,
@@ -142,7 +142,7 @@ pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
     }
 }
 
-/// A key of the range, and its value once something needed it.
+/// A key selected by a range read. Its value is loaded only when it is needed.
 struct Selected {
     key: Bytes,
     meta: KeyMeta,
@@ -182,7 +182,7 @@ mod tests {
     use super::super::super::*;
     use std::collections::BTreeMap;
 
-    /// A store in which nothing can be read.
+    /// A store that fails every read.
     struct Broken;
 
     impl Values for Broken {
@@ -194,7 +194,8 @@ mod tests {
         }
     }
 
-    /// `a` was put at 2 and 4; revisions below 3 have been compacted away, which kept the one that was alive.
+    /// Returns a state in which `a` was put at revisions 2 and 4 and which was compacted at 3. The version from
+    /// revision 2 is kept because it was current at 3.
     fn compacted() -> State {
         let record = |version| KvRecord {
             key: "a".into(),

@@ -1,29 +1,30 @@
-//! Removes the versions that a compaction has made obsolete from the index, in steps of bounded size between log entries.
+//! Removes the versions that a compaction has made obsolete from the index, in bounded steps between log entries.
 //!
-//! A sweep changes nothing that a read, a watch or a hash can see, so every member goes at its own pace. The versions of a key are
-//! removed oldest first: without its tombstone, an older version would be alive again.
+//! A sweep changes nothing that a read, a watch or a hash can observe, so every member runs it at its own pace. The
+//! versions of a key are removed oldest first, because removing a tombstone first would resurrect the version before
+//! it.
 
 use super::index::KvIndex;
 use crate::state::record::KvRevision;
 use std::ops::{Bound, ControlFlow};
 
-/// Progress of one pass over the index.
+/// Progress of one pass that removes compacted versions from the index.
 #[derive(Debug)]
 pub(crate) struct Sweep {
-    /// The compaction that this pass completes. A later one needs another pass.
+    /// Compacted revision that this sweep was started for. A later compaction needs another sweep.
     revision: i64,
-    /// [`KvIndex::moved_tombstones`] when the pass over the older versions began.
+    /// Value of [`KvIndex::moved_tombstones`] when the sweep started.
     moved_tombstones: u64,
     position: Position,
 }
 
 #[derive(Debug)]
 enum Position {
-    /// Among the older versions, from this one on.
+    /// Scanning the superseded versions, from this one on.
     Older(Bound<(u64, KvRevision)>),
-    /// Among the newest versions, from this key on.
+    /// Scanning the latest versions, from this key on.
     Newest(Vec<u8>),
-    /// Among the older versions again, for tombstones that moved there behind the first pass.
+    /// Scanning the superseded versions again, for tombstones that moved there after the first scan had passed.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }
@@ -37,17 +38,17 @@ impl Sweep {
         }
     }
 
-    /// The compacted revision that it was started for.
+    /// Returns the compacted revision that this sweep was started for.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Whether the index holds nothing any more that was obsolete at [`Sweep::revision`].
+    /// Whether all versions that were obsolete at [`Sweep::revision`] have been removed from the index.
     pub(crate) fn is_done(&self) -> bool {
         matches!(self.position, Position::Done)
     }
 
-    /// Examines versions for as long as the `budget` lasts, one unit each, and returns those that it has removed.
+    /// Examines at most `budget` versions, decrementing it for each, and returns the versions that were removed.
     pub(in crate::state) fn step(
         &mut self,
         index: &mut KvIndex,
@@ -75,7 +76,7 @@ impl Sweep {
         removed
     }
 
-    /// Returns where to go on, or `None` at the end.
+    /// Sweeps the superseded versions. Returns the position at which to resume, or `None` when the scan is complete.
     fn sweep_older(
         &self,
         index: &mut KvIndex,
@@ -102,7 +103,7 @@ impl Sweep {
         next
     }
 
-    /// Returns the key at which to go on, or `None` at the end.
+    /// Sweeps the latest versions. Returns the key at which to resume, or `None` when the scan is complete.
     fn sweep_newest(
         &self,
         index: &mut KvIndex,

@@ -1,4 +1,4 @@
-//! The index beside a list of all versions in which everything is looked for one by one.
+//! Model-based tests that compare the key index with a linear scan over a list of all versions.
 
 use super::index::ReadAt;
 use super::{KvIndex, Sweep};
@@ -11,7 +11,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Enough for a tree of three levels.
+/// Number of distinct keys, enough for a tree of three levels.
 const KEYS: u32 = 6_000;
 const REVISIONS: i64 = 20_000;
 
@@ -30,7 +30,7 @@ impl Model {
         }
     }
 
-    /// Some keys are long, so that leaves are split for their sake.
+    /// Returns a random key. Some keys are long, so that leaves are also split because of their size in bytes.
     fn key(&mut self) -> Bytes {
         let number = self.random.random_range(0..KEYS);
         let length = if number.is_multiple_of(97) { 2_000 } else { 6 };
@@ -52,7 +52,7 @@ impl Model {
         self.versions.insert(at, record);
     }
 
-    /// The live keys of a range at a revision, with the revisions that wrote them.
+    /// Returns the keys of `range` that exist at `revision`, each with its mod revision.
     fn expected(&self, range: &RawRange, revision: i64) -> Vec<(Bytes, i64)> {
         let mut newest = BTreeMap::new();
         for (at, record) in &self.versions {
@@ -92,7 +92,7 @@ impl Model {
         }
     }
 
-    /// Goes on with an index that is built from the versions, as a start builds it.
+    /// Replaces the index with one rebuilt from the stored versions, as a restart does.
     fn restart(&mut self) {
         let (revision, compacted) = (self.index.revision, self.index.compact_revision);
         let restored = KvIndex::restore(
@@ -135,7 +135,7 @@ fn it_agrees_with_a_list_of_all_versions() {
     for seed in 1..4 {
         let mut model = Model::new(seed);
         for revision in 0..REVISIONS {
-            // First most keys come, then most go.
+            // The first half mostly creates keys, and the second half mostly deletes them.
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
             let tombstone = model.random.random_bool(deletes);
             model.write(tombstone);

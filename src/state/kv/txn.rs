@@ -1,6 +1,7 @@
-//! What entries and reads do to the keys, once they are allowed. A transaction is decided as a whole before its first
-//! change, as etcd does (`server/etcdserver/txn/txn.go`): every comparison, nested ones too, and every precondition
-//! looks at the keys as they were before it. So a transaction that is refused half-way does not exist.
+//! Executes puts, deletions and transactions that have passed the permission check. As in etcd
+//! (`server/etcdserver/txn/txn.go`), a transaction is validated completely before its first change: all comparisons,
+//! including nested ones, and all preconditions see the keys as they were before it. A transaction is therefore never
+//! rejected halfway.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::effects::Effects;
@@ -13,10 +14,11 @@ use super::writer::Writer;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
-/// Writes one key.
+/// Writes one key, and returns the previous pair if it was requested.
 ///
 /// # Errors
-/// [`ApplyError::LeaseNotFound`], [`ApplyError::KeyNotFound`] (in this order); [`ReadError::Value`].
+/// Returns [`ApplyError::LeaseNotFound`] or [`ApplyError::KeyNotFound`], checked in this order, and
+/// [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
@@ -31,10 +33,10 @@ pub(in crate::state) fn put(
     Ok(previous)
 }
 
-/// Ends a lease: deletes the keys attached to it, then the lease itself.
+/// Revokes a lease: deletes the keys attached to it, then the lease itself.
 ///
 /// # Errors
-/// [`ApplyError::LeaseNotFound`].
+/// Returns [`ApplyError::LeaseNotFound`] if the lease does not exist.
 pub(in crate::state) fn revoke_lease(
     kv: &mut KvIndex,
     id: i64,
@@ -67,11 +69,12 @@ pub(in crate::state) fn delete_range(
     Ok(deleted)
 }
 
-/// Runs a transaction.
+/// Runs a transaction that may write.
 ///
 /// # Errors
-/// For an operation that would run: [`ApplyError::KeyNotFound`], [`ApplyError::LeaseNotFound`], then
-/// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+/// Checks the operations that would run, and returns [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`] for a
+/// put first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for a read. Returns [`ReadError::Value`]
+/// if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
@@ -88,7 +91,8 @@ pub(in crate::state) fn write_txn(
     Ok(response)
 }
 
-/// With [`Bug::CompactedReadInTxn`], reads at compacted revisions get the oldest revision that is left.
+/// Planted bug: with [`Bug::CompactedReadInTxn`], reads at compacted revisions use the oldest remaining revision
+/// instead of failing.
 fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
     if planted(Bug::CompactedReadInTxn) {
         for op in txn.success.iter_mut().chain(&mut txn.failure) {
@@ -102,13 +106,15 @@ fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
     txn
 }
 
-/// Runs a transaction that only reads.
+/// Runs a read-only transaction.
 ///
 /// # Errors
-/// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+/// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+/// [`ReadError::Value`] if the store fails.
 ///
 /// # Panics
-/// When the transaction writes or nests: those go through the log, and answering here would lose the writes.
+/// Panics if the transaction writes or is nested. Such transactions must go through the log, or their writes would be
+/// lost.
 pub(in crate::state) fn read_txn(
     kv: &KvIndex,
     txn: &Txn,
@@ -132,8 +138,8 @@ pub(in crate::state) fn read_txn(
 }
 
 impl Txn {
-    /// Whether neither branch could change anything. A nested transaction counts as a change even if it only reads,
-    /// as in etcd, which sends it through the log.
+    /// Whether both branches contain only range reads. A nested transaction counts as a write even if it only reads,
+    /// because etcd sends it through the log.
     pub(crate) fn reads_only(&self) -> bool {
         let reads = |op: &TxnOp| match op {
             TxnOp::Range(_) => true,
@@ -160,7 +166,7 @@ fn reading(op: &TxnOp) -> &Range {
     }
 }
 
-/// A transaction whose comparisons have been evaluated: what will run.
+/// The operations that a transaction will run, after its comparisons have been evaluated.
 struct Plan {
     succeeded: bool,
     steps: Vec<Step>,

@@ -1,22 +1,22 @@
-//! What is known of a version of a key, but for the key and the value.
+//! Metadata of the versions of a key: everything except the key and the value themselves.
 
 use super::super::record::{KvRecord, KvRevision};
 use crate::planted::{Bug, planted};
 
-/// One live version of a key.
+/// Metadata of one version of a key that is not a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) struct KeyMeta {
-    /// Where the version, and so its value, lies.
+    /// Revision of this version, under which its value is stored.
     pub(in crate::state) at: KvRevision,
     /// Revision of the put that created the key.
     pub(in crate::state) create_revision: i64,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     pub(in crate::state) version: i64,
     /// Attached lease, 0 for none.
     pub(in crate::state) lease: i64,
 }
 
-/// One version of one key, live or not.
+/// Metadata of one version of a key, which may be a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Version {
     pub(super) create_revision: i64,
@@ -35,7 +35,7 @@ impl Version {
         }
     }
 
-    /// The version as it was written, without its value.
+    /// Converts the version to a stored record with an empty value.
     pub(super) fn record(self, key: &[u8]) -> KvRecord {
         KvRecord {
             key: bytes::Bytes::copy_from_slice(key),
@@ -63,32 +63,33 @@ impl Version {
     }
 }
 
-/// The newest version of a key.
+/// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Latest {
-    /// Tells the key from all others in this member's index; its older versions are found by it.
+    /// Id of the key, unique within this member's index. The key's superseded versions are indexed by it.
     pub(super) id: u64,
     pub(super) at: KvRevision,
     pub(super) version: Version,
 }
 
 impl Latest {
-    /// Whether no read and no watch can see it after a compaction to revision `compacted`.
+    /// Whether this version is invisible to every read and watch after a compaction to revision `compacted`.
     pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
         self.version.tombstone && self.at.main < compacted
     }
 }
 
-/// A version that another has taken the place of.
+/// A version of a key that a newer version has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superseded {
     pub(super) version: Version,
-    /// Revision of the next version.
+    /// Revision of the version that replaced this one.
     pub(super) until: i64,
 }
 
 impl Superseded {
-    /// Whether no read and no watch can see it, written `at`, after a compaction to revision `compacted`.
+    /// Whether this version, written at revision `at`, is invisible to every read and watch after a compaction to
+    /// revision `compacted`.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {
         let replaced = compacted + i64::from(planted(Bug::CompactionTooFar));
         at.main < compacted && (self.until <= replaced || self.version.tombstone)

@@ -1,5 +1,5 @@
-//! The changes of one entry, all under one new main revision: numbers them, notes them in the index, and reads back what
-//! the entry itself has written, since the store does not hold that yet.
+//! Writes the changes of one entry under a single new main revision. It numbers the changes, adds them to the index,
+//! and serves reads of the entry's own writes, which are not in the store yet.
 
 use super::super::command::{DeleteRange, Put, Range};
 use super::super::effects::Effects;
@@ -13,19 +13,19 @@ use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
-/// One entry's hold on the index.
+/// Applies the key changes of one entry to the index.
 pub(super) struct Writer<'a> {
     kv: &'a mut KvIndex,
     effects: &'a mut Effects,
     values: Pending<'a>,
 }
 
-/// Values as they are in the middle of an entry.
+/// Values as seen during an entry: the stored values plus the entry's own writes.
 struct Pending<'a> {
     stored: &'a dyn Values,
-    /// The revision that the entry makes.
+    /// Main revision that the entry creates.
     main: i64,
-    /// What it has written so far; a change's number is its place here.
+    /// Values that the entry has written so far, indexed by sub-revision.
     written: Vec<Bytes>,
 }
 
@@ -44,7 +44,7 @@ impl Values for Pending<'_> {
 }
 
 impl<'a> Writer<'a> {
-    /// Starts the revision after the newest.
+    /// Starts writing the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
         stored: &'a dyn Values,
@@ -62,20 +62,20 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Completes the revision, unless nothing was changed: then the revision stays what it was.
+    /// Completes the revision. If nothing was changed, the store's revision does not advance.
     pub(super) fn finish(self) {
         if !self.values.written.is_empty() {
             self.kv.revision = self.values.main;
         }
     }
 
-    /// A read in the middle of the entry, which sees the entry's own changes unless it asks for an older revision.
+    /// Reads a range during the entry. The read sees the entry's own changes unless it requests an older revision.
     pub(super) fn range(&self, range: &Range) -> Result<Found, ValueError> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
-    /// Writes one key. With `ignore_value` or `ignore_lease` the key was there before the entry; should the entry itself
-    /// have deleted it, what is kept is empty.
+    /// Writes one key. With `ignore_value` or `ignore_lease`, the key existed before the entry. If the entry itself has
+    /// deleted it since, the kept value or lease is empty.
     pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, ValueError> {
         let Put {
             key,
@@ -146,7 +146,7 @@ impl<'a> Writer<'a> {
         Ok(deleted)
     }
 
-    /// Deletes a key that is there.
+    /// Deletes an existing key.
     pub(super) fn delete(&mut self, key: Bytes) {
         let at = self.next();
         let event = Event::Delete(key.clone(), at.main);
@@ -158,7 +158,7 @@ impl<'a> Writer<'a> {
         self.change(at, record, event);
     }
 
-    /// The place of the next change.
+    /// Returns the revision and sub-revision of the next change.
     fn next(&self) -> KvRevision {
         let sub =
             i64::try_from(self.values.written.len()).expect("changes of one entry fit in memory");

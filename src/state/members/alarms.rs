@@ -1,5 +1,5 @@
-//! What alarms stop. Whoever asks has been let through before: what is wrong with the cluster is no stranger's concern. Etcd's
-//! appliers do the same (`server/etcdserver/apply`).
+//! Rejects requests while an alarm is active. The permission check runs first, so that unauthorised callers learn
+//! nothing about alarms. etcd's appliers do the same (`server/etcdserver/apply`).
 
 use crate::state::State;
 use crate::state::command::{Alarm, Op, Txn, TxnOp};
@@ -7,7 +7,8 @@ use crate::state::outcome::ApplyError;
 use crate::state::v2;
 
 impl Op {
-    /// Whether it may make the store larger. What ends or deletes something takes space for a moment only.
+    /// Whether the operation can make the store larger. Deletions and revocations do not count, because they need space
+    /// only temporarily.
     pub fn grows(&self) -> bool {
         if let Op::Txn(txn) = self {
             return puts(txn);
@@ -15,7 +16,7 @@ impl Op {
         matches!(self, Op::Put(_) | Op::LeaseGrant(_))
     }
 
-    /// Whether it reads or writes what clients keep here.
+    /// Whether the operation reads or writes client data.
     fn is_data(&self) -> bool {
         if let Op::V2(command) = self {
             return !matches!(command.op, v2::Op::Expire(_));
@@ -42,10 +43,10 @@ fn puts(txn: &Txn) -> bool {
 }
 
 impl State {
-    /// Whether alarms let clients read.
+    /// Checks that no corruption alarm is active, which would block reads.
     ///
     /// # Errors
-    /// [`ApplyError::Corrupt`].
+    /// Returns [`ApplyError::Corrupt`] if any member has a corruption alarm.
     pub fn check_sound(&self) -> Result<(), ApplyError> {
         if self.members.has_alarm(Alarm::Corrupt) {
             return Err(ApplyError::Corrupt);
@@ -53,15 +54,16 @@ impl State {
         Ok(())
     }
 
-    /// Whether alarms let `op` happen.
+    /// Checks that no active alarm blocks `op`.
     ///
     /// # Errors
-    /// [`ApplyError::Corrupt`], [`ApplyError::NoSpace`].
+    /// Returns [`ApplyError::Corrupt`] for an operation on client data during a corruption alarm, and
+    /// [`ApplyError::NoSpace`] for an operation that needs space during a space alarm.
     pub(in crate::state) fn check_alarms(&self, op: &Op) -> Result<(), ApplyError> {
         if op.is_data() {
             self.check_sound()?;
         }
-        // The few members first: a transaction may hold many operations.
+        // Check the alarm first: there are few members, but a transaction may have many operations.
         if self.members.has_alarm(Alarm::NoSpace) && op.grows() {
             return Err(ApplyError::NoSpace);
         }

@@ -1,5 +1,5 @@
-//! Who belongs to the cluster, and who did. The first members are those that it was created with. The rules about changes
-//! are etcd's (`server/etcdserver/api/membership/cluster.go`).
+//! Current and former members of the cluster, starting with those that it was created with. The rules for membership
+//! changes follow etcd (`server/etcdserver/api/membership/cluster.go`).
 
 mod alarms;
 
@@ -10,10 +10,10 @@ use super::record::{MemberRecord, MemberRole};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 
-/// Learners that there may be at a time: etcd's default.
+/// Maximum number of learners at a time, which is etcd's default.
 const LEARNERS_MAX: usize = 1;
 
-/// Every member there is or was, by id. Clones share structure.
+/// All current and removed members, by id. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Members(OrdMap<u64, MemberRecord>);
 
@@ -22,13 +22,13 @@ impl Members {
         Members(records.into_iter().collect())
     }
 
-    /// All of them as they are stored.
+    /// Returns the records of all current and removed members.
     pub(super) fn records(&self) -> BTreeMap<u64, MemberRecord> {
         let records = self.0.iter();
         records.map(|(id, record)| (*id, record.clone())).collect()
     }
 
-    /// Who belongs to the cluster now.
+    /// Returns the current members with their ids.
     pub(super) fn present(&self) -> impl Iterator<Item = (u64, &MemberRecord)> {
         let present = |(_, record): &(&u64, &MemberRecord)| record.role != MemberRole::Removed;
         self.0
@@ -37,23 +37,24 @@ impl Members {
             .map(|(id, record)| (*id, record))
     }
 
-    /// A member of the cluster.
+    /// Returns the current member with this id, if there is one.
     pub(super) fn get(&self, id: u64) -> Option<&MemberRecord> {
         let record = self.0.get(&id)?;
         (record.role != MemberRole::Removed).then_some(record)
     }
 
-    /// Whether it was a member once, and never will be again.
+    /// Whether `id` belongs to a removed member. Such an id is never reused.
     pub(super) fn is_removed(&self, id: u64) -> bool {
         let record = self.0.get(&id);
         record.is_some_and(|record| record.role == MemberRole::Removed)
     }
 
-    /// Does what is asked about the members.
+    /// Applies a membership or alarm change.
     ///
     /// # Errors
-    /// [`ApplyError::NotEnoughStarted`], [`ApplyError::MemberNotFound`], [`ApplyError::MemberExists`],
-    /// [`ApplyError::PeerUrlExists`], [`ApplyError::NotALearner`], [`ApplyError::TooManyLearners`].
+    /// Returns [`ApplyError::NotEnoughStarted`], [`ApplyError::MemberNotFound`], [`ApplyError::MemberExists`],
+    /// [`ApplyError::PeerUrlExists`], [`ApplyError::NotALearner`] or [`ApplyError::TooManyLearners`] if the change is
+    /// not valid.
     pub(super) fn change(&mut self, op: MemberOp, effects: &mut Effects) -> Result<(), ApplyError> {
         match op {
             MemberOp::Publish(said) => self.publish(said, effects),
@@ -70,7 +71,7 @@ impl Members {
         Ok(())
     }
 
-    /// Takes note of what a member says of itself. One that has been removed meanwhile says nothing any more.
+    /// Records the name and client URLs that a member publishes. Does nothing if the member has been removed.
     fn publish(&mut self, said: MemberPublish, effects: &mut Effects) {
         let MemberPublish {
             id,
@@ -94,7 +95,7 @@ impl Members {
             learner,
         } = add;
         let (started, voters) = self.started_of_voters(None);
-        // If one of two has started, the other may never come, and this may be the one to take its place.
+        // If only one of two voters has started, the other may never start, and the new member may be its replacement.
         if !learner && (started, voters) != (1, 2) {
             check_majority(started, voters)?;
         }
@@ -145,7 +146,7 @@ impl Members {
         Ok(())
     }
 
-    /// Begins or ends an alarm. As in etcd it may be about anybody, also about whom the cluster does not know.
+    /// Raises or clears an alarm. As in etcd, the id need not belong to a member.
     fn alarm(&mut self, change: AlarmChange, effects: &mut Effects) {
         let AlarmChange { id, alarm, active } = change;
         let stranger = MemberRecord {
@@ -163,13 +164,13 @@ impl Members {
         }
     }
 
-    /// Every alarm, with whom it is about.
+    /// Returns all active alarms, each with the member id it was raised for.
     pub(super) fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         let records = self.0.iter();
         records.flat_map(|(id, record)| record.alarms.iter().map(|alarm| (*id, *alarm)))
     }
 
-    /// Whether it sounds for anybody.
+    /// Whether `alarm` is active for any member.
     pub(super) fn has_alarm(&self, alarm: Alarm) -> bool {
         self.alarms().any(|(_, sounds)| sounds == alarm)
     }
@@ -178,7 +179,7 @@ impl Members {
         self.get(id).cloned().ok_or(ApplyError::MemberNotFound)
     }
 
-    /// How many voters have started, and how many there are; `without` is not counted.
+    /// Returns the number of started voters and the total number of voters, both excluding the member `without`.
     fn started_of_voters(&self, without: Option<u64>) -> (usize, usize) {
         let voters = self
             .present()
@@ -188,7 +189,7 @@ impl Members {
         })
     }
 
-    /// No two members are reached at the same place.
+    /// Checks that no other member uses any of `peer_urls`.
     fn check_urls(&self, id: u64, peer_urls: &[String]) -> Result<(), ApplyError> {
         let mut others = self.present().filter(|(other, _)| *other != id);
         let is_taken = others.any(|(_, other)| {
@@ -207,7 +208,7 @@ impl Members {
     }
 }
 
-/// Those that have started must be able to decide without the others.
+/// Checks that the started voters form a quorum on their own.
 fn check_majority(started: usize, voters: usize) -> Result<(), ApplyError> {
     if started > voters / 2 {
         Ok(())

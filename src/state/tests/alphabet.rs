@@ -1,11 +1,11 @@
-//! Keys and ranges of a few letters, among them the lowest and the highest byte, so that whatever is wrong at an edge shows in one
-//! of them.
+//! Test keys and ranges over a small alphabet. It includes the lowest and the highest byte, so that the ranges exercise
+//! every boundary case.
 
 use crate::state::RawRange;
 use bytes::Bytes;
 
-/// Every key of up to two letters of `\x00 a b \xff`. Ends of intervals are drawn from the same keys, so a key
-/// that decides differently from its neighbours cannot hide between them.
+/// Returns every key of one or two letters from `\x00 a b \xff`. Range ends come from the same keys, so these keys hit
+/// every boundary between ranges.
 fn keys() -> Vec<Bytes> {
     let letters = [0u8, b'a', b'b', 0xff];
     let mut keys: Vec<Vec<u8>> = letters.iter().map(|letter| vec![*letter]).collect();
@@ -16,7 +16,8 @@ fn keys() -> Vec<Bytes> {
     keys.into_iter().map(Bytes::from).collect()
 }
 
-/// Every key, with every end: none, open, and each key, inverted ones included.
+/// Returns every combination of a test key and a range end: empty, unbounded, or another test key. Inverted ranges are
+/// included.
 pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
     let mut ends = keys();
     ends.push(Bytes::new());
@@ -30,8 +31,8 @@ pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
         .collect()
 }
 
-/// Probes: a probe holds no key of its own between its neighbours, so membership is constant between them. Three
-/// letters reach behind every end that two letters can name.
+/// Returns keys that are sufficient to tell any two test ranges apart: membership in a range is constant between
+/// neighbouring probes. Probes of three letters reach past every range end of two letters.
 pub(in crate::state) fn probes() -> Vec<Bytes> {
     let mut probes = keys();
     for key in keys() {
@@ -44,7 +45,7 @@ pub(in crate::state) fn probes() -> Vec<Bytes> {
     probes
 }
 
-/// What a wire range means, said a second time without intervals.
+/// Whether `range` contains `key`. This is a reference implementation that does not use intervals.
 pub(in crate::state) fn names(range: &RawRange, key: &Bytes) -> bool {
     match &range.range_end[..] {
         [] => *key == range.key,

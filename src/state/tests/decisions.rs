@@ -1,5 +1,5 @@
-//! Decisions against a model that knows no intervals: a range is the set of its keys, and a request is allowed exactly if each of
-//! them is granted, whatever kind of request it is.
+//! Compares permission checks with a model that uses no intervals. In the model, a range is the set of its keys, and a
+//! request of any kind is allowed exactly if each of its keys is granted.
 
 use super::alphabet::{names, probes, raw_ranges};
 use crate::state::*;
@@ -7,10 +7,11 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Sets of grants, each asked for every range there is: more than 100,000 of these for each kind of request.
+/// Number of random sets of grants. Each is checked against every test range, which gives more than 100,000 checks per
+/// kind of request.
 const GRANTS: u32 = 256;
 
-/// A set of probes: bit n stands for the n-th of them.
+/// A bit set of probe keys: bit n stands for the n-th probe.
 type Keys = u128;
 
 fn keys_of(range: &RawRange, probes: &[Bytes]) -> Keys {
@@ -19,7 +20,7 @@ fn keys_of(range: &RawRange, probes: &[Bytes]) -> Keys {
         .fold(0, |keys, (at, _)| keys | 1 << at)
 }
 
-/// Auth is on, and `holder` holds these roles; there is `alice` in any case.
+/// Returns a state with auth enabled in which `holder` holds all of `roles`. The user `alice` always exists.
 fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     let user = UserRecord {
         roles: roles.keys().cloned().collect::<BTreeSet<_>>(),
@@ -60,7 +61,8 @@ fn compare(range: &RawRange) -> Compare {
     }
 }
 
-/// Everything that can be asked of a range, with whether it reads and whether it writes.
+/// Returns every kind of request on `range`, each with whether it needs read permission and whether it needs write
+/// permission.
 fn requests(range: &RawRange) -> Vec<(Op, bool, bool)> {
     let alone = |op: TxnOp| Txn {
         success: vec![op],
@@ -152,7 +154,7 @@ fn some_calls_are_for_administrators_and_some_for_the_cluster_alone() {
     ];
     let denied = Err(ApplyError::PermissionDenied);
     let nameless = Err(ApplyError::UserEmpty);
-    // Nobody, a user without rights, an administrator, the cluster.
+    // An anonymous caller, a user without permissions, an admin, and the cluster itself.
     let callers = [
         Caller::ANONYMOUS,
         by_certificate("alice"),
@@ -192,7 +194,7 @@ proptest! {
         prop_assert!(probes.len() <= Keys::BITS as usize);
         let mut roles: BTreeMap<RoleName, Vec<Permission>> = BTreeMap::new();
         let (mut readable, mut writable) = (0, 0);
-        // A range stands once in a role.
+        // A role has at most one permission per range.
         let mut known = BTreeSet::new();
         for (at, (range, kind)) in grants.into_iter().enumerate() {
             let role = ["one", "other"][at % 2];
@@ -206,7 +208,7 @@ proptest! {
         }
         let (state, alice) = (state(roles, "alice"), by_certificate("alice"));
         for range in raw_ranges() {
-            // Of a range without keys, its start decides.
+            // An empty range is checked by its start key.
             let asked = if range.is_empty() { RawRange::single(&range.key) } else { range.clone() };
             let keys = keys_of(&asked, &probes);
             let (may_read, may_write) = (keys & !readable == 0, keys & !writable == 0);

@@ -1,5 +1,5 @@
-//! A store for tests: folds what entries write, as the real one does, and serves values from it. What it holds after a
-//! log is what a member would find on its disk.
+//! An in-memory store for tests. It applies the writes of entries as the real store does, and serves values from them.
+//! After a log, it holds what a member would find on its disk.
 
 use crate::state::{Applied, Image, KvRevision, Meta, ValueError, Values, Write};
 #[cfg(simulated)]
@@ -14,7 +14,7 @@ pub(in crate::state) struct FoldedStore {
 }
 
 impl FoldedStore {
-    /// A store that holds `image` already, which has no values.
+    /// Creates a store that contains `image` and no values.
     pub(in crate::state) fn holding(image: Image) -> FoldedStore {
         FoldedStore {
             image,
@@ -22,7 +22,7 @@ impl FoldedStore {
         }
     }
 
-    /// Stores what an entry did, and the state's small things after it.
+    /// Stores the writes of an applied entry and the metadata after it.
     pub(in crate::state) fn commit(&mut self, applied: &Applied, meta: Meta) {
         assert_eq!(meta.applied_index, applied.index);
         for write in applied.writes.clone() {
@@ -51,7 +51,7 @@ impl FoldedStore {
         self.image.meta = meta;
     }
 
-    /// What is stored.
+    /// Returns the stored state.
     pub(in crate::state) fn image(&self) -> Image {
         self.image.clone()
     }
@@ -67,7 +67,7 @@ impl Values for FoldedStore {
     }
 }
 
-/// Applies `op` as the cluster itself, which nobody refuses for what it may do.
+/// Applies `op` with the cluster itself as the caller, which passes every permission check.
 #[cfg(simulated)]
 pub(in crate::state) fn apply_as_cluster(
     state: &mut State,

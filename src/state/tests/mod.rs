@@ -1,5 +1,4 @@
-//! What the state machine is tested with: a store that folds what entries write, transcripts, random logs, and random
-//! permissions.
+//! Tests of the state machine, using an in-memory store, transcripts, random logs and random permissions.
 
 pub(super) mod alphabet;
 mod decisions;

@@ -1,6 +1,6 @@
-//! Random logs: what must hold for every sequence of entries, however senseless. The universe is small (three users,
-//! three roles, five keys), so that entries meet each other, and half of them come from the cluster itself, so that
-//! enough of them are allowed.
+//! Property tests of invariants that must hold for any sequence of log entries, even a meaningless one. There are only
+//! three users, three roles and five keys, so that entries interact. About half of the entries come from the cluster
+//! itself, so that enough of them pass the permission check.
 
 use super::folded_store::FoldedStore;
 use crate::state::auth::permissions_of;
@@ -14,30 +14,31 @@ use std::collections::BTreeMap;
 const KEYS: [&[u8]; 5] = [b"\0", b"a", b"a\0", b"b", b"\xff"];
 const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 
-/// Who asks, in terms that fit any state.
+/// Describes the caller of a generated entry relative to the current state, so that it is usable in any state.
 #[derive(Clone, Debug)]
 enum Who {
     Internal,
     Anonymous,
-    /// By certificate, resolved this many auth revisions ago.
+    /// A user with a certificate, resolved this many auth revisions ago.
     Certificate(UserName, u64),
-    /// By a signed token whose claim is this many auth revisions old.
+    /// A user with a JWT whose claim is this many auth revisions old.
     Jwt(UserName, u64),
-    /// By one of the tokens ever issued, if there is one.
+    /// The owner of a previously issued simple token, or an anonymous caller if none has been issued.
     Token(usize),
 }
 
-/// One entry to be.
+/// Describes one entry of a generated log.
 #[derive(Clone, Debug)]
 enum Step {
     Ask(Who, Op),
-    /// A login that read the user's epoch, or this much less.
+    /// A login. The number is subtracted from the user's current epoch, to simulate a stale password comparison.
     Login(UserName, u64, TokenKind, TokenLimits),
-    /// A report that some of the tokens ever issued have been used.
+    /// A refresh of some previously issued tokens.
     Refresh(Who, Vec<usize>),
-    /// Some of the tokens ever issued, with the count of reported uses, or this much less.
+    /// An expiry of some previously issued tokens. Each number is subtracted from the token's refresh count, to
+    /// simulate a stale expiry.
     Expire(Who, Vec<(usize, u64)>),
-    /// Raft's own entry.
+    /// An empty raft entry.
     Empty,
 }
 
@@ -197,7 +198,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     vec(step, 0..70)
 }
 
-/// A member that applies entries and stores what they write.
+/// A state machine with an in-memory store that receives its writes.
 #[derive(Clone)]
 struct Member {
     state: State,
@@ -206,7 +207,7 @@ struct Member {
 }
 
 impl Member {
-    /// A member with auth on, where `alice` may log in.
+    /// Creates a member with auth enabled and the users `root` and `alice`.
     fn new() -> Member {
         let state = State::restore(Image::default());
         let mut member = Member {
@@ -225,7 +226,7 @@ impl Member {
         member
     }
 
-    /// The same member after a restart.
+    /// Returns a copy of the member whose state is restored from its store, as after a restart.
     fn restarted(&self) -> Member {
         Member {
             state: State::restore(self.store.image()),
@@ -288,7 +289,7 @@ impl Member {
         }
     }
 
-    /// One of the tokens ever issued, if there is one.
+    /// Picks one of the previously issued tokens, or returns `None` if none has been issued.
     fn token(&self, which: usize) -> Option<TokenKey> {
         let which = which.checked_rem(self.issued.len())?;
         Some(self.issued[which].1)
@@ -334,7 +335,8 @@ fn root_grant() -> Op {
     Op::UserGrantRole(ROOT.into(), ROOT.into())
 }
 
-/// Whether a user's records allow a kind of access to a key, said without intervals and without caches.
+/// Whether the stored records give `user` the `wanted` access to `key`. This is a reference implementation without
+/// intervals or caches.
 fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
     let Some(user) = image.users.get(user) else {
         return false;
@@ -358,7 +360,7 @@ fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionK
     user.roles.iter().any(role_gives)
 }
 
-/// Claims that every user's access to every single key is what the records say.
+/// Asserts that every user's read and write access to each test key matches the stored records.
 fn assert_decisions_follow_records(member: &Member) {
     let image = member.state.image();
     if !image.meta.auth_enabled {
@@ -396,7 +398,7 @@ fn assert_decisions_follow_records(member: &Member) {
     }
 }
 
-/// What the auth hash is about.
+/// Returns the parts of `image` that the auth hash covers.
 fn auth_part(image: &Image) -> impl PartialEq + use<> {
     let Meta {
         auth_enabled,
@@ -473,7 +475,7 @@ proptest! {
             prop_assert!(limits.total == 0 || after.len() as u64 <= limits.total);
             let gone: Vec<_> = before.iter().filter(|(key, _)| !after.contains_key(key)).collect();
             prop_assert!(gone.iter().all(|(_, token)| token.user == *user));
-            // Whoever made room had been unused for longer than whoever stayed.
+            // Every evicted token had been idle for at least as long as every token that was kept.
             let stayed = after.iter().filter(|(held, token)| *held != key && token.user == *user);
             let last_gone = gone.iter().map(|(_, token)| token.refresh_index).max().unwrap_or(0);
             prop_assert!(stayed.map(|(_, token)| token.refresh_index).all(|index| index >= last_gone));
@@ -531,7 +533,7 @@ proptest! {
             let gone = Err(ReadError::Refused(ApplyError::Compacted));
             prop_assert_eq!(read(&member, revision), if revision < at { gone } else { before });
         }
-        // Of each key at most one version lies at or below the revision, and it is alive.
+        // Each key has at most one version at or below the compacted revision, and that version is not a tombstone.
         let kept = member.state.image().history;
         let old: Vec<_> = kept.iter().filter(|(place, _)| place.main <= at).collect();
         let keys: std::collections::BTreeSet<_> = old.iter().map(|(_, record)| &record.key).collect();
@@ -549,7 +551,7 @@ proptest! {
             let compacted = member.state.meta().compact_revision;
             member.step(step);
             if member.state.meta().compact_revision != compacted {
-                past.clear(); // Hashes cover what is kept; reads after a compaction have a test of their own.
+                past.clear(); // A compaction changes the hashes. Another test covers reads after a compaction.
             }
             let revision = member.state.meta().kv_revision;
             let now = Range { range: everything.clone(), ..Range::default() };

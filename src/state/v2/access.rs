@@ -1,4 +1,4 @@
-//! Who may do what: users with roles, roles with patterns, and the role `guest` for everybody who says no name.
+//! Authorisation for the v2 API. Users have roles, and roles have key patterns. Anonymous callers get the role `guest`.
 
 use super::V2;
 use super::auth::{Auth, GUEST};
@@ -8,22 +8,23 @@ use super::record::Role;
 use super::refusal::Refusal;
 use crate::state::name::{ROOT, RoleName, UserName};
 
-/// What somebody may do to keys.
+/// The v2 keys that a caller may read and write.
 pub(super) enum Access<'a> {
-    /// Everything.
+    /// The caller may access all keys.
     Unrestricted,
-    /// What one of these roles allows.
+    /// The caller may access the keys that any of these roles allows.
     Limited(Vec<&'a Role>),
 }
 
-/// How far somebody may go at a place.
+/// The level of access that a caller has to a v2 path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    /// Not at all.
+    /// No access.
     Nothing,
-    /// As long as no key is there: the patterns are for what stands in the directory that the request asks for.
+    /// Access only if the path is not a key with a value. The pattern covers the contents of the requested directory,
+    /// but not a key of the same name.
     Directory,
-    /// Whatever is there.
+    /// Access whether the path is a key or a directory.
     Anything,
 }
 
@@ -49,7 +50,8 @@ impl Access<'_> {
     }
 }
 
-/// How far one pattern lets somebody go. All that stands below a place takes a `*` at the pattern's end, which stands for any text.
+/// Returns the access that one pattern gives to `scope`. A trailing `*` matches any text, and recursive access requires
+/// one.
 fn reach(pattern: &str, scope: &Scope) -> Reach {
     let path = scope.path.as_bytes();
     let (beginning, has_star) = match pattern.strip_suffix('*') {
@@ -72,10 +74,10 @@ fn reach(pattern: &str, scope: &Scope) -> Reach {
 }
 
 impl Auth {
-    /// What the caller may do to keys.
+    /// Returns the keys that the caller may access.
     ///
     /// # Errors
-    /// [`Refusal::Again`].
+    /// Returns [`Refusal::Again`] if the caller's password must be verified again.
     pub(super) fn access(&self, caller: &Caller) -> Result<Access<'_>, Refusal> {
         if !self.enabled || *caller == Caller::Decided {
             return Ok(Access::Unrestricted);
@@ -92,10 +94,11 @@ impl Auth {
         Ok(Access::Limited(roles.collect()))
     }
 
-    /// Lets those pass who hold the role `root`, and everybody while auth is off.
+    /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
+    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// verified again.
     pub(super) fn check_admin(&self, caller: &Caller) -> Result<(), Refusal> {
         if !self.enabled || *caller == Caller::Decided {
             return Ok(());
@@ -106,7 +109,7 @@ impl Auth {
         is_admin.then_some(()).ok_or(Refusal::Denied)
     }
 
-    /// The user that asks; `None` for a guest.
+    /// Resolves the caller to a user name, or to `None` for a guest.
     fn user_behind<'c>(&self, caller: &'c Caller) -> Result<Option<&'c UserName>, Refusal> {
         match caller {
             Caller::Guest | Caller::Decided => Ok(None),
@@ -121,21 +124,21 @@ impl Auth {
     }
 }
 
-/// What somebody may do, as far as the member that takes a request knows before it has looked at any role. Etcd's members decide in
-/// these steps, and look at the newest state in each (`--v2-auth=receiver`).
+/// The roles of a v2 caller, before their patterns have been looked up. With `--v2-auth=receiver`, the receiving member
+/// resolves the roles and checks their patterns in separate steps, each on its latest state, as etcd does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Everything.
+    /// The caller may access all keys, because it is an admin or auth is disabled.
     Unrestricted,
-    /// What one of these roles allows.
+    /// The caller may access the keys that any of these roles allows.
     Roles(Vec<RoleName>),
 }
 
 impl V2 {
-    /// What the caller may do.
+    /// Resolves the caller to its roles.
     ///
     /// # Errors
-    /// [`Refusal::Again`].
+    /// Returns [`Refusal::Again`] if the caller's password must be verified again.
     pub fn standing(&self, caller: &Caller) -> Result<Standing, Refusal> {
         if !self.auth.enabled {
             return Ok(Standing::Unrestricted);
@@ -151,12 +154,12 @@ impl V2 {
         })
     }
 
-    /// Whether that is enough to read.
+    /// Whether the given roles allow reading `scope`.
     pub fn lets_read(&self, standing: &Standing, scope: &Scope) -> bool {
         self.may_read(&self.access_of(standing), scope)
     }
 
-    /// Whether that is enough to write.
+    /// Whether the given roles allow `write`.
     pub fn lets_write(&self, standing: &Standing, write: &KeyWrite) -> bool {
         self.may_write(&self.access_of(standing), write)
     }
@@ -177,7 +180,8 @@ impl V2 {
         }
     }
 
-    /// Whoever may write into a directory may make and delete it, but write nothing in its place.
+    /// Whether `access` allows `write`. A caller with access to a directory's contents may create and delete the
+    /// directory, but may not write a value at its path.
     pub(super) fn may_write(&self, access: &Access<'_>, write: &KeyWrite) -> bool {
         match access.writes(&write.scope()) {
             Reach::Nothing => false,

@@ -1,5 +1,5 @@
-//! Users, roles and the switch, and what a change of them comes to. Finding that out changes nothing, so that it can be done where
-//! the change is applied, or where it arrives.
+//! Users, roles and the auth flag of the v2 API, and the planning of changes to them. Planning changes no state, so it
+//! can run either at apply or on the member that receives the request.
 
 use super::command::{AuthChange, AuthWrite, Put, RoleChange, UserChange, UserWrite};
 use super::record::{Role, User};
@@ -8,7 +8,7 @@ use crate::state::name::{ROOT, RoleName, UserName};
 use imbl::OrdMap;
 use std::collections::BTreeSet;
 
-/// The role of those who say no name.
+/// Name of the role that anonymous callers get.
 pub(super) const GUEST: &str = "guest";
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,27 +18,27 @@ pub(super) struct Auth {
     pub(super) roles: OrdMap<RoleName, Role>,
 }
 
-/// What a change comes to.
+/// The writes and the response that a v2 auth change will produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// What it writes.
+    /// Writes that carry out the change.
     pub writes: Vec<AuthWrite>,
-    /// What whoever asked for it is told.
+    /// Response for the client.
     pub answer: AuthAnswer,
 }
 
-/// What whoever changed something is told.
+/// The response to a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthAnswer {
-    /// That it is done.
+    /// The change succeeded and returns no data.
     Done,
-    /// What roles the user has, and whether it is new.
+    /// The user's name and roles after the change, and whether the user is reported as newly created.
     User(UserName, Option<Vec<RoleName>>, bool),
-    /// What patterns the role has, and whether it is new.
+    /// The role's name and patterns after the change, and whether the role was newly created.
     Role(RoleName, Role, bool),
 }
 
-/// What the role `root` is shown to hold. Whoever has it may do everything.
+/// Returns the patterns that are reported for the built-in role `root`, which allows everything.
 pub(super) fn root_role() -> Role {
     let all = || Some(vec!["/*".to_owned()]);
     Role {
@@ -48,10 +48,10 @@ pub(super) fn root_role() -> Role {
 }
 
 impl Auth {
-    /// What a change comes to.
+    /// Validates `change` and computes its writes and response, without applying it.
     ///
     /// # Errors
-    /// [`AuthError`].
+    /// Returns an [`AuthError`] if the change is not valid in this state.
     pub(super) fn plan(&self, change: &AuthChange) -> Result<Plan, AuthError> {
         match change {
             AuthChange::Enable => self.enable(),
@@ -80,7 +80,7 @@ impl Auth {
         }
     }
 
-    /// The roles that a user holds. `root` holds its own whatever was revoked.
+    /// Returns the roles of a user. The user `root` always holds the role `root`, even if it was revoked.
     pub(super) fn roles_of(&self, name: &UserName) -> Vec<RoleName> {
         let roles = self.users.get(name).and_then(|user| user.roles.clone());
         let mut roles = roles.unwrap_or_default();
@@ -127,7 +127,7 @@ impl Auth {
                         held.push(RoleName::from(ROOT));
                     }
                 }
-                // etcd says that it made a user only to those who asked for no roles.
+                // etcd reports a user as newly created only if the request named no roles.
                 let answer = AuthAnswer::User(name.clone(), roles.clone(), !has_roles);
                 let write = Put::Create(UserWrite { password, roles });
                 Ok(Plan {
@@ -201,7 +201,7 @@ impl Auth {
     }
 }
 
-/// A role with other patterns.
+/// Returns `role` with the patterns of `grant` added and those of `revoke` removed.
 fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<Role, AuthError> {
     let side = |list: fn(&Role) -> &Option<Vec<String>>, held: fn(String) -> AuthError| {
         let patterns = |role: &Role| list(role).clone().unwrap_or_default();
@@ -212,7 +212,7 @@ fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<R
             }
         }
         for pattern in revoke.map(patterns).unwrap_or_default() {
-            // Revoked or never granted: the same to those who asked.
+            // Revoking a pattern that was never granted is not an error.
             now.remove(&pattern);
         }
         Ok(Some(now.into_iter().collect()))

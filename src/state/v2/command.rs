@@ -1,4 +1,4 @@
-//! What is asked of the v2 API's part of the state, and by whom.
+//! Commands of the v2 API and their callers.
 
 use super::path::{Path, Scope};
 use super::record::{Action, Role};
@@ -6,89 +6,91 @@ use crate::state::name::{RoleName, UserName};
 use crate::state::password::PasswordHash;
 use bytes::Bytes;
 
-/// One request.
+/// One v2 request, with its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// Who asks.
+    /// The caller of the request.
     pub caller: Caller,
-    /// For what.
+    /// The requested operation.
     pub op: Op,
 }
 
-/// Who asks.
+/// The caller of a v2 request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// Nobody who says so: may do what the role `guest` allows.
+    /// An anonymous caller, which gets the permissions of the role `guest`.
     Guest,
-    /// A user whose password was compared, with the index of the change that had set it.
+    /// A user whose password was verified, with the v2 index at which that password was set.
     User(UserName, u64),
-    /// Whom a client's certificate names, if there is such a user; else a guest.
+    /// The common name (CN) of a client certificate. The caller is a guest if there is no such user.
     Certificate(UserName),
-    /// Somebody with a password that nobody compared, because nobody needed one.
+    /// A caller whose password was not verified, because auth was disabled on the receiving member.
     Unverified,
-    /// Whoever it was, the member that took the request has decided (`--v2-auth=receiver`).
+    /// A caller that the receiving member has already authorised (`--v2-auth=receiver`).
     Decided,
 }
 
-/// Where it is decided whether somebody may do something over the v2 API.
+/// The point at which requests of the v2 API are authorised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum V2Auth {
-    /// At the request's place in the log, as over v3.
+    /// At the request's position in the log, as for the v3 API.
     Apply,
-    /// At the member that takes it, by what is known there, as in etcd.
+    /// On the member that receives the request, against its local state, as in etcd.
     Receiver,
 }
 
-/// What is asked.
+/// The operation that a v2 command requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// A change of one key or directory.
+    /// Creates, updates or deletes one key or directory.
     Write(KeyWrite),
-    /// The end of all that has expired by then, nanoseconds since 1970. By the cluster only.
+    /// Deletes all nodes that have expired by this time, in nanoseconds since the Unix epoch. Only the cluster may
+    /// propose this.
     Expire(i64),
-    /// A change of users, roles or the switch.
+    /// Changes users, roles or the auth flag.
     Change(AuthChange),
-    /// What such a change comes to, as the member that took it has found out. As etcd does it: what others changed since is lost.
+    /// Applies the writes of an auth change that the receiving member has planned. As in etcd, they overwrite any
+    /// change made since the planning.
     Store(Vec<AuthWrite>),
 }
 
-/// How a key is written.
+/// The HTTP method of a v2 write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Method {
-    /// Where the path says.
+    /// Writes the node at the given path.
     #[default]
     Put,
-    /// Below it, under a name that follows on all before.
+    /// Creates a node in the given directory, with a generated name that sorts after all earlier ones.
     Post,
-    /// Not at all: it goes.
+    /// Deletes the node.
     Delete,
 }
 
-/// A change of one key or directory.
+/// Request to create, update or delete one v2 key or directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyWrite {
-    /// How.
+    /// HTTP method of the request.
     pub method: Method,
-    /// Which.
+    /// Path of the key or directory.
     pub path: Path,
-    /// Whether the request has a slash behind it ([`Scope::slash`]).
+    /// Whether the requested path has a trailing slash ([`Scope::slash`]).
     pub slash: bool,
     /// The new value.
     pub value: Bytes,
-    /// Whether it is about a directory.
+    /// Whether the node is a directory.
     pub directory: bool,
-    /// Whether all that stands below goes, too.
+    /// Whether a deletion also removes all descendants.
     pub recursive: bool,
-    /// When it ends, nanoseconds since 1970.
+    /// Expiry time of the node, in nanoseconds since the Unix epoch.
     pub expires: Option<i64>,
-    /// Whether the value stays and nobody is told.
+    /// Whether to update only the expiry time, keeping the value and not notifying watchers.
     pub refresh: bool,
-    /// What must be so before.
+    /// Preconditions of the write.
     pub conditions: Conditions,
 }
 
 impl KeyWrite {
-    /// The plainest.
+    /// Creates a write with an empty value and no options or conditions.
     pub fn new(method: Method, path: Path) -> KeyWrite {
         KeyWrite {
             method,
@@ -103,7 +105,7 @@ impl KeyWrite {
         }
     }
 
-    /// The keys that it is about.
+    /// Returns the keys that the write affects.
     pub fn scope(&self) -> Scope {
         Scope {
             path: self.path.clone(),
@@ -112,7 +114,7 @@ impl KeyWrite {
         }
     }
 
-    /// What it is, if it is carried out.
+    /// Returns the v2 action that this write performs if it succeeds.
     pub fn action(&self) -> Action {
         let compares = self.conditions.compare();
         match (self.method, self.conditions.exists) {
@@ -126,96 +128,97 @@ impl KeyWrite {
     }
 }
 
-/// What must be so before a change.
+/// Preconditions of a v2 write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conditions {
-    /// Whether there is such a node.
+    /// Whether the node must exist (`prevExist`); `None` allows either.
     pub exists: Option<bool>,
-    /// Its value; empty: any.
+    /// Required current value (`prevValue`); empty allows any.
     pub value: Bytes,
-    /// The index of its last change; 0: any.
+    /// Required modified index (`prevIndex`); 0 allows any.
     pub index: u64,
 }
 
 impl Conditions {
-    /// Whether a node has to be compared.
+    /// Whether the conditions compare the node's value or index.
     fn compare(&self) -> bool {
         !self.value.is_empty() || self.index != 0
     }
 }
 
-/// A change of users, roles or the switch.
+/// A change to the users, roles or auth flag of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthChange {
-    /// Users and roles decide from now on.
+    /// Enables v2 auth.
     Enable,
-    /// Or no more.
+    /// Disables v2 auth.
     Disable,
-    /// A new user, or another password or other roles.
+    /// Creates a user, or changes a user's password or roles.
     PutUser(UserChange),
-    /// A user goes.
+    /// Deletes a user.
     DeleteUser(UserName),
-    /// A new role, or other patterns.
+    /// Creates a role, or changes a role's patterns.
     PutRole(RoleChange),
-    /// A role goes; users keep its name.
+    /// Deletes a role. Users that hold it keep its name in their list of roles.
     DeleteRole(RoleName),
 }
 
-/// A new user, or another password or other roles.
+/// Request to create a v2 user, or to change a user's password or roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserChange {
-    /// Who.
+    /// Name of the user.
     pub name: UserName,
-    /// The new password, if there is one.
+    /// Hash of the new password, if the request sets one.
     pub password: Option<PasswordHash>,
-    /// All roles of a new user; `None` if nothing was said of them, which clients are told.
+    /// Initial roles of a new user. `None` means that the request omitted them, which responses distinguish from an
+    /// empty list.
     pub roles: Option<Vec<RoleName>>,
-    /// Roles that the user gets.
+    /// Roles to grant to the user.
     pub grant: Vec<RoleName>,
-    /// Roles that it loses, after that.
+    /// Roles to revoke from the user, after the grants.
     pub revoke: Vec<RoleName>,
 }
 
-/// A new role, or other patterns.
+/// Request to create a v2 role, or to change a role's patterns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleChange {
-    /// Which.
+    /// Name of the role.
     pub name: RoleName,
-    /// All patterns of a new role.
+    /// Initial patterns of a new role.
     pub patterns: Role,
-    /// Patterns that it gets.
+    /// Patterns to add to the role.
     pub grant: Option<Role>,
-    /// Patterns that it loses, after that.
+    /// Patterns to remove from the role, after the additions.
     pub revoke: Option<Role>,
 }
 
-/// What a change of users, roles or the switch writes.
+/// One write that results from a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthWrite {
-    /// The switch.
+    /// Sets the auth flag.
     Enabled(bool),
-    /// A user.
+    /// Creates, updates or deletes a user.
     User(UserName, Put<UserWrite>),
-    /// A role.
+    /// Creates, updates or deletes a role.
     Role(RoleName, Put<Role>),
 }
 
-/// How something is written.
+/// The creation, update or deletion of a v2 user or role record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Put<T> {
-    /// Where nothing is.
+    /// Creates the record, which must not exist.
     Create(T),
-    /// Where something is.
+    /// Replaces the record, which must exist.
     Update(T),
-    /// It goes.
+    /// Deletes the record.
     Delete,
 }
 
-/// All of a user.
+/// The complete new contents of a v2 user record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserWrite {
-    /// What its password is compared with.
+    /// Hash of the user's password.
     pub password: PasswordHash,
-    /// Its roles.
+    /// The user's roles, or `None` if they have never been set.
     pub roles: Option<Vec<RoleName>>,
 }

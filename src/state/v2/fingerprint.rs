@@ -1,10 +1,10 @@
-//! What of the v2 API goes into the digest: each value with its length or as a number of fixed size.
+//! Adds the rows of the v2 state to the digest. Every value is length-prefixed or of fixed size.
 
 use super::record::{Action, Content, Event, Meta, Node, Role, Row, User};
 use crate::state::digest::Fingerprint;
 
 impl Fingerprint {
-    /// Writes one row.
+    /// Adds one v2 row to the hash.
     pub(in crate::state) fn v2_row(&mut self, row: &Row) {
         match row {
             Row::Meta(Meta {

@@ -1,21 +1,22 @@
-//! Changes that are still told, for those who ask what came after one that they know. The log decides which, so that every member
-//! tells the same.
+//! Recent v2 events, kept for watchers that start at an earlier index. Apply decides which events are kept, so all
+//! members have the same history.
 
 use super::path::Scope;
 use super::record::{Event, Meta, Row};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 
-/// Changes that are told, as in etcd.
+/// Maximum number of events in the history, as in etcd.
 const EVENTS_MAX: usize = 1000;
 
-/// Bytes of their values. As many changes of large keys would take a gigabyte.
+/// Maximum total size of the values in the history, in bytes. Without it, 1000 changes of large keys could take a
+/// gigabyte.
 const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct History {
     events: OrdMap<u64, Event>,
-    /// Of their values.
+    /// Total size of the values in `events`.
     bytes: usize,
 }
 
@@ -30,7 +31,7 @@ impl History {
         self.events.clone().into_iter().collect()
     }
 
-    /// Tells of the newest change, and of the oldest ones no more if there are too many.
+    /// Appends the newest event, and evicts the oldest ones while the history exceeds its limits.
     pub(super) fn tell(&mut self, meta: &mut Meta, event: Event, rows: &mut Vec<Row>) {
         self.bytes += bytes(&event);
         rows.push(Row::Event(meta.index, Some(event.clone())));
@@ -48,7 +49,7 @@ impl History {
         }
     }
 
-    /// The changes from `index` on that concern whoever watches these keys.
+    /// Returns the events from `index` on that a watch on `scope` should receive.
     pub(super) fn of<'a>(
         &'a self,
         scope: &Scope,
@@ -60,8 +61,8 @@ impl History {
     }
 }
 
-/// Whether it is about the path itself; about something below it that is not hidden there, if that is watched too; or the end of a
-/// directory above it.
+/// Whether a watch on `scope` should receive `event`. It receives events on the watched path, events on non-hidden
+/// descendants if it is recursive, and the removal of an ancestor directory.
 fn concerns(event: &Event, scope: &Scope) -> bool {
     let Scope {
         path, recursive, ..

@@ -1,4 +1,4 @@
-//! What readers and watchers are shown.
+//! Reads and watches of the v2 API, filtered by the caller's permissions.
 
 use super::V2;
 use super::access::{Access, Reach};
@@ -7,23 +7,24 @@ use super::path::{Path, Scope};
 use super::record::{Event, Node};
 use super::refusal::{Fault, Refusal};
 
-/// A node, and what stands below it as far as that was asked for.
+/// Result of a v2 read: a node with its descendants, to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// Where it stands.
+    /// Path of the node.
     pub path: Path,
-    /// What it is.
+    /// The key or directory at `path`.
     pub node: Node,
-    /// What stands directly below it, in order.
+    /// Direct children of the node, sorted by path.
     pub nodes: Vec<Shown>,
 }
 
 impl V2 {
-    /// A node; of a directory, also what stands directly in it, or everything below. Hidden nodes are left out, and so are those
-    /// that the caller could not read by themselves.
+    /// Reads a node. For a directory, the result includes its children, or all descendants if `scope` is recursive.
+    /// Hidden nodes and nodes that the caller may not read are omitted.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`Refusal::Key`].
+    /// Returns [`Refusal::Denied`] if the caller may not read `scope`, [`Refusal::Again`] if its password must be
+    /// verified again, and [`Refusal::Key`] if the path cannot be resolved.
     pub fn read(&self, caller: &Caller, scope: &Scope) -> Result<Shown, Refusal> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
@@ -43,7 +44,7 @@ impl V2 {
         })
     }
 
-    /// No deeper than paths may be.
+    /// Lists the visible children of `path`. The recursion is bounded by the maximum path depth.
     fn listing(&self, path: &Path, recursive: bool, access: &Access<'_>) -> Vec<Shown> {
         let shown = |(path, node): &(&Path, &Node)| {
             let scope = Scope {
@@ -64,20 +65,22 @@ impl V2 {
         children.collect()
     }
 
-    /// Whether the caller may watch. What it then hears is decided change by change ([`V2::told`]).
+    /// Checks that the caller may watch `scope`. [`V2::told`] checks each event separately.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
+    /// Returns [`Refusal::Denied`] if the caller may not read `scope`, and [`Refusal::Again`] if its password must be
+    /// verified again.
     pub fn check_watch(&self, caller: &Caller, scope: &Scope) -> Result<(), Refusal> {
         let reach = self.auth.access(caller)?.reads(scope);
         let reads = reach != Reach::Nothing;
         reads.then_some(()).ok_or(Refusal::Denied)
     }
 
-    /// The first change from `index` on that the caller hears of, with its number.
+    /// Returns the first event from `index` on that matches `scope` and that the caller may see, with its index.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`]; [`Fault::Cleared`] if changes from there on are told no more.
+    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, and [`Fault::Cleared`] if
+    /// events from `index` on have been evicted from the history.
     pub fn told(
         &self,
         caller: &Caller,

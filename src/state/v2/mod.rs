@@ -1,9 +1,9 @@
-//! What etcd's v2 API keeps: a tree of keys and directories, and users and roles of its own. None of it is seen over v3, and the
-//! other way round.
+//! State of etcd's v2 API: a tree of keys and directories, with its own users and roles. It is completely separate from
+//! the v3 data.
 //!
-//! In etcd, the member that takes a request decides whether it is allowed, on its own copy of users and roles, and the log carries
-//! what was asked without a word of who asked. Here [`V2::apply`] decides at the request's place in the log, like everything in
-//! [`crate::state`]; a [`Caller::Decided`] passes, which is etcd's way again (`--v2-auth=receiver`).
+//! In etcd, the member that receives a request authorises it against its local users and roles, and the log entry has
+//! no caller. Here, [`V2::apply`] authorises a request at its log position, like the rest of [`crate::state`]. With
+//! `--v2-auth=receiver`, entries carry [`Caller::Decided`], which skips that check and restores etcd's behaviour.
 
 mod access;
 mod auth;
@@ -33,29 +33,29 @@ use auth::Auth;
 use history::History;
 use tree::Tree;
 
-/// Everything of the v2 API at one place in the log.
+/// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2 {
-    /// What of it is small; whether users and roles decide is said in [`Auth`].
+    /// Stored metadata. Permission checks read the copy of the auth flag in [`Auth`].
     meta: Meta,
     tree: Tree,
     auth: Auth,
     history: History,
 }
 
-/// The answer to an accepted request.
+/// The response to a v2 command that was applied successfully.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
-    /// To [`Op::Write`]: the change, and whether whoever asked may know what was there before.
+    /// Response to [`Op::Write`]: the resulting event, and whether the caller may read the previous node.
     Written(Event, bool),
-    /// To [`Op::Change`].
+    /// Response to [`Op::Change`].
     Changed(AuthAnswer),
-    /// To the others.
+    /// Response to any command that returns no data.
     Done,
 }
 
 impl V2 {
-    /// Builds it from what is stored.
+    /// Builds the v2 state from its stored form.
     pub(in crate::state) fn restore(image: Image) -> V2 {
         let Image {
             meta,
@@ -76,7 +76,7 @@ impl V2 {
         }
     }
 
-    /// All of it as it would be stored.
+    /// Returns the v2 state in its stored form.
     pub(in crate::state) fn image(&self) -> Image {
         Image {
             meta: self.meta,
@@ -87,11 +87,11 @@ impl V2 {
         }
     }
 
-    /// Carries out a command, if its caller may ask for it. What the store must write is appended to `rows`: nothing if it is
-    /// refused.
+    /// Authorises and executes a command, and appends the writes for the store to `rows`. A rejected command appends
+    /// nothing.
     ///
     /// # Errors
-    /// [`Refusal`].
+    /// Returns a [`Refusal`] if the caller is not authorised or the command is not valid in this state.
     pub(in crate::state) fn apply(
         &mut self,
         command: Command,
@@ -139,7 +139,7 @@ impl V2 {
         };
         let reads = self.may_read(&access, &scope);
         let event = self.write(write, rows).map_err(|mut error| {
-            // How a condition fails says what is there.
+            // The details of a failed comparison would reveal the current value.
             if !reads && error.fault == Fault::CompareFailed {
                 error.cause = write.path.to_string();
             }
@@ -148,17 +148,17 @@ impl V2 {
         Ok(Done::Written(event, reads))
     }
 
-    /// When the first key ends by itself, nanoseconds since 1970.
+    /// Returns the earliest expiry time of any node, in nanoseconds since the Unix epoch.
     pub fn next_end(&self) -> Option<i64> {
         self.tree.next_end().map(|(end, _)| *end)
     }
 
-    /// Number of the last change.
+    /// Returns the v2 index: the sequence number of the last change.
     pub fn index(&self) -> u64 {
         self.meta.index
     }
 
-    /// Whether users and roles decide.
+    /// Whether v2 auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled
     }

@@ -1,30 +1,31 @@
-//! Where a key stands in the tree. One name for one place: whoever may use a key is asked for the same name under which it is
-//! stored. A slash behind it is no part of the name; [`Scope`] knows of it.
+//! Canonical paths of v2 nodes. Each node has exactly one path, so permissions are checked on the same name under which
+//! the node is stored. A trailing slash is not part of the path; [`Scope`] records it.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Deepest place. Answers nest as deep as what they show, and so must every program that reads them.
+/// Maximum number of segments in a path. Responses nest as deeply as the tree, and clients must be able to parse them.
 const SEGMENTS_MAX: usize = 128;
 
-/// `/` for the root, else `/a/b`: no segment is empty, `.` or `..`. Segments need not be text.
+/// Canonical path of a v2 node: `/` for the root, otherwise of the form `/a/b`. No segment is empty, `.` or `..`.
+/// Segments need not be UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Path(Arc<[u8]>);
 
-/// Which keys a request is about.
+/// The keys that a v2 request addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scope {
-    /// Where.
+    /// Path of the key or directory.
     pub path: Path,
-    /// Whether a slash was written behind it, as in `/a/`, which asks for the directory `/a` and for no key of that name.
+    /// Whether the path had a trailing slash. `/a/` addresses the directory `/a`, but not a key of that name.
     pub slash: bool,
-    /// Whether it is about all that stands below as well.
+    /// Whether the request also covers all descendants.
     pub recursive: bool,
 }
 
 impl Path {
-    /// The place that `name` names, whatever slashes stand at its ends or twice. `None` for one that leads upwards or nowhere, and
-    /// for one that is too deep.
+    /// Normalises `name`, ignoring leading, trailing and repeated slashes. Returns `None` if it has a `.` or `..`
+    /// segment, or too many segments.
     pub fn new(name: impl AsRef<[u8]>) -> Option<Path> {
         let name = name.as_ref();
         let segments = || segments(name).filter(|segment| !segment.is_empty());
@@ -43,46 +44,46 @@ impl Path {
         Some(Path(path.into()))
     }
 
-    /// The root.
+    /// Returns the root path, `/`.
     pub fn root() -> Path {
         Path(Arc::from(*b"/"))
     }
 
-    /// Its name.
+    /// Returns the path as bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether it is the root.
+    /// Whether this is the root path.
     pub fn is_root(&self) -> bool {
         &*self.0 == b"/"
     }
 
-    /// Whether it stands somewhere below `other`.
+    /// Whether this path is a descendant of `other`.
     pub fn is_below(&self, other: &Path) -> bool {
         self.rest_below(other).is_some()
     }
 
-    /// Whether a listing of what stands above leaves it out.
+    /// Whether the last segment starts with `_`, which hides the node from its parent's listing.
     pub(super) fn is_hidden(&self) -> bool {
         let name = segments(&self.0).next_back();
         name.is_some_and(|name| name.starts_with(b"_"))
     }
 
-    /// Whether a listing of all that stands below `other` leaves it out.
+    /// Whether a recursive listing of `other` omits this path, because a segment below `other` starts with `_`.
     pub(super) fn is_hidden_below(&self, other: &Path) -> bool {
         let rest = self.rest_below(other).unwrap_or_default();
         segments(rest).any(|name| name.starts_with(b"_"))
     }
 
-    /// What stands directly below it under `name`.
+    /// Returns the path of the child `name`.
     pub(super) fn child(&self, name: &str) -> Path {
         let mut path = self.inside();
         path.extend(name.as_bytes());
         Path(path.into())
     }
 
-    /// How everything below it begins.
+    /// Returns the prefix that all descendants share: this path with a trailing slash.
     pub(super) fn inside(&self) -> Vec<u8> {
         match self.is_root() {
             true => self.0.to_vec(),
@@ -90,7 +91,7 @@ impl Path {
         }
     }
 
-    /// Everything above it but the root, from the top down, and itself.
+    /// Iterates over the ancestors of this path from the top down, followed by the path itself. The root is omitted.
     pub(super) fn way(&self) -> impl Iterator<Item = Path> {
         let name = if self.is_root() { b"" } else { &*self.0 };
         let bytes = name.iter().enumerate().skip(1);
@@ -117,7 +118,7 @@ impl std::borrow::Borrow<[u8]> for Path {
     }
 }
 
-/// As clients see it: what is no text has marks in its place, as in etcd.
+/// Formats the path for clients. Invalid UTF-8 becomes replacement characters, as in etcd.
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&String::from_utf8_lossy(&self.0))
@@ -125,7 +126,7 @@ impl fmt::Display for Path {
 }
 
 impl Scope {
-    /// The keys that a request names, with or without all that stands below. `None` where [`Path::new`] gives none.
+    /// Creates a scope from the path of a request. Returns `None` if [`Path::new`] rejects the path.
     pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<Scope> {
         let name = name.as_ref();
         Some(Scope {
@@ -135,7 +136,7 @@ impl Scope {
         })
     }
 
-    /// One key or directory.
+    /// Creates a non-recursive scope for one key or directory.
     pub fn one(path: Path) -> Scope {
         Scope {
             path,

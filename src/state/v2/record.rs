@@ -1,4 +1,4 @@
-//! What of the v2 API the store holds, row by row, and all of it: [`Image`].
+//! The row types in which the v2 state is stored, and [`Image`], the complete stored v2 state.
 
 use super::path::Path;
 use crate::state::name::{RoleName, UserName};
@@ -6,35 +6,35 @@ use crate::state::password::PasswordHash;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// A key or a directory.
+/// A key or a directory in the v2 tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// What it holds.
+    /// The value of a key, or the marker of a directory.
     pub content: Content,
-    /// Index of the change that made it.
+    /// The v2 index at which the node was created.
     pub created: u64,
-    /// Index of the last change of what it holds.
+    /// The v2 index at which the node's content last changed.
     pub modified: u64,
-    /// When it ends, nanoseconds since 1970.
+    /// Expiry time in nanoseconds since the Unix epoch, if the node has a TTL.
     pub expires: Option<i64>,
 }
 
-/// What a node holds.
+/// The content of a v2 node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// A value.
+    /// A key with this value.
     Value(Bytes),
-    /// Other nodes.
+    /// A directory, which contains other nodes.
     Directory,
 }
 
 impl Node {
-    /// Whether it holds other nodes.
+    /// Whether the node is a directory.
     pub fn is_directory(&self) -> bool {
         self.content == Content::Directory
     }
 
-    /// Its value; a directory has an empty one.
+    /// Returns the value of the node, which is empty for a directory.
     pub fn value(&self) -> Bytes {
         match &self.content {
             Content::Value(value) => value.clone(),
@@ -43,32 +43,32 @@ impl Node {
     }
 }
 
-/// A value as clients see it: what is no text has marks in its place, as in etcd.
+/// Converts a value to text for clients. Invalid UTF-8 becomes replacement characters, as in etcd.
 pub fn text(value: &Bytes) -> String {
     String::from_utf8_lossy(value).into_owned()
 }
 
-/// What a change was.
+/// The kind of change that a v2 event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A value or a directory, whatever there was.
+    /// A node was written, whether or not a key existed at its path.
     Set,
-    /// One where nothing was.
+    /// A node was created at a path that was unused.
     Create,
-    /// Another value, or another time to end.
+    /// The value or expiry time of an existing node was changed.
     Update,
-    /// The same under conditions.
+    /// A key was updated after a comparison of its value or index.
     CompareAndSwap,
-    /// An end that somebody asked for.
+    /// A client deleted a node.
     Delete,
-    /// The same under conditions.
+    /// A key was deleted after a comparison of its value or index.
     CompareAndDelete,
-    /// An end that came by itself.
+    /// A node was deleted because its TTL ran out.
     Expire,
 }
 
 impl Action {
-    /// Whether the node is gone after it.
+    /// Whether the action removes the node.
     pub fn ends(self) -> bool {
         matches!(
             self,
@@ -77,59 +77,63 @@ impl Action {
     }
 }
 
-/// A change, as whoever made it and whoever watches is told.
+/// A change to a v2 node, as reported to the writer and to watchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What it was.
+    /// Kind of change.
     pub action: Action,
-    /// Where.
+    /// Path of the changed node.
     pub path: Path,
-    /// The node after it; of one that is gone, all but its value.
+    /// The node after the change. A removed node has an empty value.
     pub node: Node,
-    /// The node before it.
+    /// The node before the change, if it existed.
     pub previous: Option<Node>,
 }
 
 impl Event {
-    /// Whether it tells of a value that is there or was.
+    /// Whether the node is a key rather than a directory, either before or after the change.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
         nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
     }
 }
 
-/// Somebody with a password.
+/// The stored record of a v2 user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
-    /// What the password is compared with.
+    /// Hash of the user's password.
     pub password: PasswordHash,
-    /// Index of the change that set it: a comparison with an earlier one counts no more.
+    /// The v2 index at which the password was set. A verification against an earlier password is no longer valid.
     pub password_index: u64,
-    /// Names of roles, whether or not there are such; `None` if they were never changed, which clients are told.
+    /// Names of the user's roles, which need not exist. `None` means that they have never been set, which responses
+    /// distinguish from an empty list.
     pub roles: Option<Vec<RoleName>>,
 }
 
-/// Keys that may be used, as patterns.
+/// A v2 role: patterns of the keys that its holders may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// For reading; `None` if never said, which clients are told.
+    /// Patterns of readable keys. `None` means that they have never been set, which responses distinguish from an empty
+    /// list.
     pub read: Option<Vec<String>>,
-    /// For writing, likewise.
+    /// Patterns of writable keys. `None` means that they have never been set, which responses distinguish from an empty
+    /// list.
     pub write: Option<Vec<String>>,
 }
 
-/// What is small.
+/// Fixed-size metadata of the v2 state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
-    /// Number of the last change.
+    /// The v2 index: the sequence number of the last change.
     pub index: u64,
-    /// Whether users and roles decide.
+    /// Whether v2 auth is enabled.
     pub auth_enabled: bool,
-    /// Number of the first change of which all later ones are still told.
+    /// Lowest index from which the event history is complete. Earlier events have been evicted.
     pub told_from: u64,
 }
 
-/// Before the first change. An etcd with a single member has counted three of its own by then.
+/// Metadata before the first change. The index starts at 3, because a single-member etcd makes three internal changes
+/// first.
 impl Default for Meta {
     fn default() -> Meta {
         Meta {
@@ -140,38 +144,38 @@ impl Default for Meta {
     }
 }
 
-/// One row of the store, after a change; `None`: it is gone.
+/// One row of the stored v2 state after a change. `None` means that the row is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Row {
-    /// What is small.
+    /// The v2 metadata.
     Meta(Meta),
-    /// A node.
+    /// A key or directory, by path.
     Node(Path, Option<Node>),
-    /// A user.
+    /// A user, by name.
     User(UserName, Option<User>),
-    /// A role.
+    /// A role, by name.
     Role(RoleName, Option<Role>),
-    /// A change that is still told, by its number.
+    /// An event of the history, by index.
     Event(u64, Option<Event>),
 }
 
-/// Everything.
+/// The complete v2 state in its stored form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    /// What is small.
+    /// The v2 index and other metadata.
     pub meta: Meta,
-    /// All nodes but the root.
+    /// All nodes except the root, by path.
     pub nodes: BTreeMap<Path, Node>,
     /// Users by name.
     pub users: BTreeMap<UserName, User>,
     /// Roles by name.
     pub roles: BTreeMap<RoleName, Role>,
-    /// Changes by number.
+    /// The event history, by index.
     pub events: BTreeMap<u64, Event>,
 }
 
 impl Image {
-    /// Takes a row in.
+    /// Applies one row to the image, inserting or deleting it.
     pub fn put(&mut self, row: Row) {
         match row {
             Row::Meta(meta) => self.meta = meta,

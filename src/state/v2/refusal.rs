@@ -1,115 +1,117 @@
-//! Why something was refused. `api/http/v2` gives each its number, text and status.
+//! Errors of the v2 state machine. `api/http/v2` maps each to its error code, text and HTTP status. The `Display` texts
+//! are hashed into the digest, so they must not change.
 
 use crate::state::name::{RoleName, UserName};
 
-/// Why a request was refused.
+/// Reason why a v2 request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Whoever asks may not.
+    /// The caller lacks a required permission.
     #[error("Insufficient credentials")]
     Denied,
-    /// The user's password, or whether one is needed, has changed since it was looked at: nothing was decided.
+    /// The user's password or the auth flag has changed since the credentials were checked. The request was not
+    /// executed, and must be retried with a new check.
     #[error("the credentials have to be looked at again")]
     Again,
-    /// A key is not as it has to be.
+    /// The operation on a key or directory failed.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// Users or roles are not as they have to be.
+    /// The operation on users or roles failed.
     #[error(transparent)]
     Auth(#[from] AuthError),
 }
 
-/// What is wrong with a key.
+/// Error of an operation on a v2 key or directory.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{fault:?}: {cause}")]
 pub struct KeyError {
-    /// What.
+    /// Kind of error.
     pub fault: Fault,
-    /// Where, or how.
+    /// The path concerned, or details of the failure.
     pub cause: String,
-    /// Number of the last change when it was found out.
+    /// The v2 index at the time of the error.
     pub index: u64,
 }
 
-/// Kinds of what is wrong with a key.
+/// The kind of error in an operation on a v2 key or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It is not there.
+    /// The node does not exist.
     NotFound,
-    /// It is not as a condition says.
+    /// The node's value or index does not match the condition.
     CompareFailed,
-    /// It is a directory.
+    /// The node is a directory, but a key is required.
     NotAFile,
-    /// It is none.
+    /// The node is a key, but a directory is required.
     NotADirectory,
-    /// It is there.
+    /// The node already exists.
     Exists,
-    /// It is the root.
+    /// The root directory cannot be changed.
     RootIsReadOnly,
-    /// Something stands below it.
+    /// The directory is not empty.
     NotEmpty,
-    /// What is asked for is told no more.
+    /// The requested index has been evicted from the event history.
     Cleared,
 }
 
-/// What is wrong with users and roles, in etcd's words.
+/// Error of an operation on v2 users or roles, with etcd's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// Nobody could switch it off again.
+    /// Auth cannot be enabled without a user `root`, which is needed to disable it again.
     #[error("No root user available, please create one")]
     NoRootUser,
-    /// It is on.
+    /// Auth is already enabled.
     #[error("already enabled")]
     AlreadyEnabled,
-    /// It is off.
+    /// Auth is already disabled.
     #[error("already disabled")]
     AlreadyDisabled,
-    /// A new user that is there.
+    /// The user to create already exists.
     #[error("User {0} already exists.")]
     UserExists(UserName),
-    /// A new user without a password.
+    /// The user to create has no password.
     #[error("Cannot create user {0} with an empty password")]
     NoPassword(UserName),
-    /// A change of a user that is not there.
+    /// The user to read or change does not exist.
     #[error("User {0} does not exist.")]
     NoUser(UserName),
-    /// The end of one.
+    /// The user to delete does not exist.
     #[error("User {0} does not exist")]
     NoUserToDelete(UserName),
-    /// The end of the one who can switch auth off.
+    /// The user `root` cannot be deleted while auth is enabled.
     #[error("Cannot delete root user while auth is enabled.")]
     RootIsNeeded,
-    /// A change of a user that changes nothing.
+    /// The request would not change the user.
     #[error("User not updated. Use grant/revoke/password to update the user.")]
     UserUnchanged,
-    /// A grant of a role that the user has.
+    /// The user already holds the role to grant.
     #[error("Granting duplicate role {0} for user {1}")]
     RoleIsGranted(RoleName, UserName),
-    /// The end of a grant that there is not.
+    /// The user does not hold the role to revoke.
     #[error("Revoking ungranted role {0} for user {1}")]
     RoleNotGranted(RoleName, UserName),
-    /// A change of the role that is what it is.
+    /// The built-in role `root` cannot be changed or deleted.
     #[error("Cannot modify role {0}: is root role.")]
     RootRole(RoleName),
-    /// A new role that is there.
+    /// The role to create already exists.
     #[error("Role {0} already exists.")]
     RoleExists(RoleName),
-    /// A change of a role that is not there.
+    /// The role to read or change does not exist.
     #[error("Role {0} does not exist.")]
     NoRole(RoleName),
-    /// The end of one.
+    /// The role to delete does not exist.
     #[error("Role {0} doesn't exist.")]
     NoRoleToDelete(RoleName),
-    /// A change of a role that changes nothing.
+    /// The request would not change the role.
     #[error("Role not updated. Use grant/revoke to update the role.")]
     RoleUnchanged,
-    /// A grant of a pattern for reading that the role has.
+    /// The role already has the read pattern to grant.
     #[error("Granting duplicate read permission {0}")]
     ReadIsGranted(String),
-    /// The same for writing.
+    /// The role already has the write pattern to grant.
     #[error("Granting duplicate write permission {0}")]
     WriteIsGranted(String),
-    /// A pattern without a text.
+    /// A pattern is the empty string.
     #[error("A pattern must not be empty.")]
     EmptyPattern,
 }

@@ -1,4 +1,4 @@
-//! Users, roles and the switch as they are written, and as administrators read them.
+//! Writes of v2 users, roles and the auth flag, and the admin queries that read them.
 
 use super::V2;
 use super::auth::{Plan, root_role};
@@ -8,14 +8,15 @@ use super::refusal::{AuthError, Refusal};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
-/// A user with the roles that there are of those that it holds.
+/// A v2 user's name, with the names and patterns of the user's existing roles.
 pub(super) type Member = (UserName, Vec<(RoleName, Role)>);
 
 impl V2 {
-    /// Writes what a change comes to. Each write counts as a change.
+    /// Applies the writes of an auth change. Each write increments the v2 index.
     ///
     /// # Errors
-    /// [`AuthError`], before anything is written: something is new that was to be changed, or the other way round.
+    /// Returns an [`AuthError`], before anything is written, if a record to create already exists or a record to update
+    /// or delete does not.
     pub(super) fn store(
         &mut self,
         writes: Vec<AuthWrite>,
@@ -72,7 +73,8 @@ impl V2 {
         }
     }
 
-    /// A user as it is stored. A password that stays keeps its index, so that whoever has just been compared with it goes on.
+    /// Builds the stored record of a user. An unchanged password keeps its index, so that requests that were just
+    /// verified against it stay valid.
     fn user(&self, name: &UserName, write: UserWrite) -> User {
         let UserWrite { password, roles } = write;
         let known = self.auth.users.get(name);
@@ -84,32 +86,35 @@ impl V2 {
         }
     }
 
-    /// What a change would come to here, for a caller who may ask for it (`--v2-auth=receiver`).
+    /// Validates an auth change and computes its writes without applying them, for `--v2-auth=receiver`. It does not
+    /// check the caller's permissions.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`Refusal::Auth`].
+    /// Returns [`Refusal::Auth`] if the change is not valid in this state.
     pub fn plan(&self, change: &AuthChange) -> Result<Plan, Refusal> {
         Ok(self.auth.plan(change)?)
     }
 
-    /// What a password of this user is compared with, and the index to say in [`Caller::User`].
+    /// Returns a user's password hash and the index to put into [`Caller::User`], or `None` for an unknown user.
     pub fn password(&self, name: &UserName) -> Option<(PasswordHash, u64)> {
         let user = self.auth.users.get(name)?;
         Some((user.password.clone(), user.password_index))
     }
 
-    /// Lets administrators pass, and everybody while auth is off.
+    /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
+    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// verified again.
     pub fn check_admin(&self, caller: &Caller) -> Result<(), Refusal> {
         self.auth.check_admin(caller)
     }
 
-    /// Every user, for an administrator. Names of roles that there are not are left out.
+    /// Returns all users with their roles, omitting roles that do not exist.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
+    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// verified again.
     pub fn users(&self, caller: &Caller) -> Result<Vec<Member>, Refusal> {
         self.auth.check_admin(caller)?;
         let known = |name: &UserName| {
@@ -120,10 +125,11 @@ impl V2 {
         Ok(self.auth.users.keys().map(known).collect())
     }
 
-    /// One user, for an administrator.
+    /// Returns one user with its roles. The caller must be an admin.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`AuthError::NoUser`], [`AuthError::NoRole`] if it holds one that there is not.
+    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, [`AuthError::NoUser`] for an
+    /// unknown user, and [`AuthError::NoRole`] if the user holds a role that does not exist.
     pub fn user_named(&self, caller: &Caller, name: &UserName) -> Result<Member, Refusal> {
         self.auth.check_admin(caller)?;
         if !self.auth.users.contains_key(name) {
@@ -137,10 +143,11 @@ impl V2 {
         Ok((name.clone(), roles.collect::<Result<_, _>>()?))
     }
 
-    /// Every role, that of administrators too, for an administrator.
+    /// Returns all roles, including the built-in role `root`.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
+    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// verified again.
     pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, Refusal> {
         self.auth.check_admin(caller)?;
         let stored = self.auth.roles.iter();
@@ -152,10 +159,11 @@ impl V2 {
         Ok(roles)
     }
 
-    /// One role, for an administrator.
+    /// Returns one role. The caller must be an admin.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`AuthError::NoRole`].
+    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, and [`AuthError::NoRole`] for
+    /// an unknown role.
     pub fn role(&self, caller: &Caller, name: &RoleName) -> Result<Role, Refusal> {
         self.auth.check_admin(caller)?;
         let role = self.role_named(name);

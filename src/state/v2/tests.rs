@@ -1,16 +1,16 @@
-//! Stories about keys, users and roles, told as commands and what comes of them.
+//! Tests of the v2 state machine: keys, expiry, watches, users and roles.
 
 use super::*;
 use crate::state::PasswordHash;
 use crate::state::name::{RoleName, UserName};
 
-/// The state, and what a store would hold of it.
+/// A v2 state, together with the rows that a store would hold for it.
 struct World {
     state: V2,
     stored: Image,
 }
 
-/// Counts changes from 1 on.
+/// Starts at index 0, so that the first change has index 1.
 impl Default for World {
     fn default() -> World {
         let meta = Meta {
@@ -42,7 +42,7 @@ impl World {
         result
     }
 
-    /// A change of keys by the cluster's own authority, in short.
+    /// Applies a write without a permission check, and formats the result.
     fn write(&mut self, write: KeyWrite) -> String {
         match self.apply(Caller::Decided, Op::Write(write)) {
             Ok(Done::Written(event, _)) => shown(&event),
@@ -55,7 +55,7 @@ impl World {
         self.apply(Caller::Guest, Op::Change(change))
     }
 
-    /// A user with a role that has these patterns.
+    /// Creates a user and a role of the same name with these patterns, and returns the user as a caller.
     fn user(&mut self, name: &str, read: &[&str], write: &[&str]) -> Caller {
         let list = |patterns: &[&str]| Some(patterns.iter().map(|&text| text.to_owned()).collect());
         let role = RoleChange {
@@ -72,7 +72,7 @@ impl World {
         self.caller(name)
     }
 
-    /// The first change from `index` on that somebody hears of.
+    /// Returns the first event from `index` on that a watch by `caller` receives.
     fn told(
         &self,
         caller: &Caller,
@@ -84,7 +84,7 @@ impl World {
         self.state.told(caller, &scope, index)
     }
 
-    /// Somebody whose password has just been compared.
+    /// Returns a caller for the user `name`, verified against the user's current password.
     fn caller(&self, name: &str) -> Caller {
         let (_, index) = self.state.password(&name.into()).unwrap();
         Caller::User(name.into(), index)
@@ -210,14 +210,14 @@ fn what_has_expired_goes_in_its_order_and_takes_along_what_stands_below() {
     });
     world.write(put("/a/x", "1"));
     world.write(until(put("/c", "1"), 30));
-    // Set again without an end.
+    // Setting the key again without a TTL clears its expiry.
     world.write(until(put("/d", "1"), 15));
     world.write(put("/d", "2"));
     assert_eq!(world.state.next_end(), Some(10));
     world.apply(Caller::Guest, Op::Expire(20)).unwrap();
     let left: Vec<String> = world.stored.nodes.keys().map(Path::to_string).collect();
     assert_eq!(left, ["/c", "/d"]);
-    // Who watched a key below is told of the end of what stood above.
+    // A watcher of a key receives the expiry of its parent directory.
     let told = |key| world.told(&Caller::Guest, key, false, 7).unwrap().unwrap();
     let (at, event) = told("/a/x");
     assert_eq!(
@@ -282,7 +282,7 @@ fn rights_are_decided_where_the_entry_stands() {
         let done = world.apply(caller.clone(), Op::Write(put(key, "v")));
         done.map(|done| matches!(done, Done::Written(_, true)))
     };
-    // Until somebody changes it, the role `guest` allows everything.
+    // By default, the role `guest` allows everything.
     assert_eq!(write(&Caller::Guest, "/x"), Ok(true));
     assert_eq!(write(&alice, "/a1"), Ok(true));
     assert_eq!(write(&alice, "/x"), Err(Refusal::Denied));
@@ -305,7 +305,7 @@ fn rights_are_decided_where_the_entry_stands() {
     world.apply(root.clone(), change(delete_guest)).unwrap();
     let refused = world.apply(Caller::Guest, Op::Write(put("/x", "v")));
     assert_eq!(refused, Err(Refusal::Denied));
-    // A password that was compared before it was changed.
+    // A request whose password was verified before a password change must be retried.
     let again = AuthChange::PutUser(UserChange {
         password: Some(PasswordHash("other".into())),
         ..user("alice", &[])
@@ -340,7 +340,7 @@ fn a_listing_shows_what_could_be_read_alone() {
     assert_eq!(read(&all, true).unwrap(), ["/d/a", "/d/b", "/d/e"]);
 }
 
-/// `/d/*` is for `/d/` as long as that is a directory, and never for a key `/d`.
+/// The pattern `/d/*` covers `/d/` while that is a directory, but never a key `/d`.
 #[test]
 fn a_slash_opens_a_directory_and_no_key() {
     let mut world = World::default();
@@ -379,7 +379,7 @@ fn a_slash_opens_a_directory_and_no_key() {
     assert_eq!(write(&mut world, slash(Method::Delete, false)), Ok(()));
     assert_eq!(write(&mut world, slash(Method::Put, true)), Ok(()));
     assert_eq!(write(&mut world, slash(Method::Delete, false)), Ok(()));
-    // Once a key is there, nothing of it is told, or taken.
+    // Once `/d` is a key, the user can neither read, watch nor change it.
     assert_eq!(
         world.write(put("/d", "secret")).split(' ').next(),
         Some("Set")

@@ -1,4 +1,4 @@
-//! Keys and directories: where they stand, and which end by themselves.
+//! The tree of v2 keys and directories, indexed by path and by expiry time.
 
 use super::path::Path;
 use super::record::{Content, Node};
@@ -7,15 +7,15 @@ use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// All nodes but the root, which is always there.
+/// All v2 nodes except the root, which always exists.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tree {
     nodes: OrdMap<Path, Node>,
-    /// Those that end, in the order in which they do.
+    /// The nodes that have a TTL, ordered by expiry time.
     ends: OrdSet<(i64, Path)>,
 }
 
-/// What is wrong with a place, and which place that is.
+/// A failed path lookup: the kind of error and the path at which it occurred.
 pub(super) type Misplaced = (Fault, Path);
 
 const ROOT: Node = Node {
@@ -38,7 +38,8 @@ impl Tree {
         self.nodes.clone().into_iter().collect()
     }
 
-    /// The node there, or the first on the way that speaks against it.
+    /// Returns the node at `path`. On failure, the error names the first prefix of the path that is missing or is not a
+    /// directory.
     pub(super) fn find(&self, path: &Path) -> Result<Node, Misplaced> {
         let mut found = ROOT;
         let mut above = Path::root();
@@ -55,13 +56,13 @@ impl Tree {
         Ok(found)
     }
 
-    /// Whether a key with a value is there.
+    /// Whether `path` is a key rather than a directory or a missing node.
     pub(super) fn has_value(&self, path: &Path) -> bool {
         let node = self.nodes.get(path);
         node.is_some_and(|node| !node.is_directory())
     }
 
-    /// The directories that are missing above a place, from the top down.
+    /// Returns the ancestor directories of `path` that do not exist yet, from the top down.
     pub(super) fn missing_above(&self, path: &Path) -> Result<Vec<Path>, Misplaced> {
         let mut way: Vec<Path> = path.way().collect();
         way.pop();
@@ -91,12 +92,12 @@ impl Tree {
         }
     }
 
-    /// What ends first, and when.
+    /// Returns the expiry time and path of the node that expires first.
     pub(super) fn next_end(&self) -> Option<&(i64, Path)> {
         self.ends.get_min()
     }
 
-    /// Everything below a place.
+    /// Returns the paths of all descendants of `path`.
     pub(super) fn below(&self, path: &Path) -> Vec<Path> {
         let first = path.inside();
         let range = self
@@ -107,7 +108,7 @@ impl Tree {
         below.cloned().collect()
     }
 
-    /// What stands directly below a place, in order.
+    /// Iterates over the direct children of `path`, sorted by path.
     pub(super) fn children<'a>(
         &'a self,
         path: &Path,
@@ -124,7 +125,7 @@ impl Tree {
                     from = Bound::Excluded(found.as_bytes().to_vec());
                     return Some((found, node));
                 };
-                // Behind all that stands in that directory: `0` follows on `/`.
+                // Skip all descendants of that child: `0` is the byte after `/`.
                 from = Bound::Included([&inside, &name[..length], b"0"].concat());
             }
         })

@@ -1,4 +1,4 @@
-//! Changes of keys and directories, as etcd's v2 store makes them. What is refused has changed nothing.
+//! Writes of v2 keys and directories, with the semantics of etcd's v2 store. A rejected write changes nothing.
 
 use super::V2;
 use super::command::{KeyWrite, Method};
@@ -7,7 +7,7 @@ use super::record::{Action, Content, Event, Node, Row, text};
 use super::refusal::{Fault, KeyError};
 
 impl V2 {
-    /// Makes a change. What it writes is appended to `rows`.
+    /// Executes a write, and appends the changed rows to `rows`.
     pub(super) fn write(
         &mut self,
         write: &KeyWrite,
@@ -32,7 +32,7 @@ impl V2 {
         }
     }
 
-    /// Ends what has expired by `now`, the first first.
+    /// Deletes all nodes that have expired by `now`, earliest first.
     pub(super) fn expire(&mut self, now: i64, rows: &mut Vec<Row>) {
         while let Some((end, path)) = self.tree.next_end().cloned() {
             if end > now {
@@ -69,7 +69,7 @@ impl V2 {
         }
     }
 
-    /// Puts a new node in the place of `before`, with the directories above it.
+    /// Writes a new node in place of `before`, and creates any missing ancestor directories.
     fn put_new(
         &mut self,
         write: &KeyWrite,
@@ -100,7 +100,7 @@ impl V2 {
         Ok(self.happened(write.refresh, action, path, node, before, rows))
     }
 
-    /// Changes a node that is there.
+    /// Updates an existing node.
     fn update(
         &mut self,
         write: &KeyWrite,
@@ -128,7 +128,7 @@ impl V2 {
             modified: index,
             expires: write.expires,
         };
-        // A directory holds what it held.
+        // A directory keeps its stored modified index, because its contents do not change.
         let modified = if before.is_directory() {
             before.modified
         } else {
@@ -175,7 +175,7 @@ impl V2 {
         Ok(self.end(action, path.clone(), before, rows))
     }
 
-    /// Ends a node and all below it.
+    /// Removes a node and all of its descendants.
     fn end(&mut self, action: Action, path: Path, before: Node, rows: &mut Vec<Row>) -> Event {
         for gone in self.tree.below(&path).into_iter().chain([path.clone()]) {
             self.tree.remove(&gone);
@@ -199,7 +199,8 @@ impl V2 {
         found.map_err(|(fault, place)| self.error(fault, &place))
     }
 
-    /// Says what does not match as etcd does: wanted, then found; the value before the index.
+    /// Checks the value and index conditions. A mismatch is reported in etcd's format: expected before actual, and
+    /// value before index.
     fn compare(&self, write: &KeyWrite, node: &Node) -> Result<(), KeyError> {
         let (value, index) = (&write.conditions.value, write.conditions.index);
         let mut wrong = Vec::new();
@@ -220,7 +221,8 @@ impl V2 {
         rows.push(Row::Node(path, Some(node)));
     }
 
-    /// Counts a change, and tells of it unless it was a refresh.
+    /// Increments the v2 index and builds the event. Unless `silent` is set (for a refresh), the event is added to the
+    /// history.
     fn happened(
         &mut self,
         silent: bool,

@@ -1,10 +1,10 @@
-//! Versions of a cluster: what all of its members understand. While an upgrade is under way, members of different age work
-//! together, and nothing may enter the log that the older ones could not read, or would decide otherwise.
+//! The cluster version: the newest version that all members support. During a rolling upgrade, members of different
+//! versions work together. No entry may be proposed that an older member cannot decode or would apply differently.
 
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// A release of the server, without its last number: those that share the first two understand each other in everything.
+/// A major and minor version of Gatehouse. Releases that differ only in the patch number are fully compatible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
     major: u16,
@@ -12,32 +12,33 @@ pub struct Version {
 }
 
 impl Version {
-    /// That of members which tell nobody theirs: 0.1.0 and whatever came before it.
+    /// Version of members that do not report one: 0.1.0 and earlier builds.
     pub const OLDEST: Version = Version::new(0, 1);
 
-    /// The first one that members tell each other. It has the v2 API.
+    /// First version in which members report their version to each other. It adds the v2 API.
     pub const V0_2: Version = Version::new(0, 2);
 
-    /// From this one on, a compaction keeps all changes of the compacted revision itself.
+    /// First version in which a compaction keeps all changes of the compacted revision itself.
     pub const V0_3: Version = Version::new(0, 3);
 
-    /// From this one on, the entry of a compaction only hides old versions, and each member removes them in the background.
+    /// First version in which a compaction entry only hides old versions, and each member removes them in the
+    /// background.
     pub const V0_4: Version = Version::new(0, 4);
 
-    /// What this build understands.
+    /// Version of this build.
     pub const CURRENT: Version = Version::V0_4;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }
     }
 
-    /// The release of etcd whose protocol its members speak with clients.
+    /// Returns the etcd release whose client protocol this version implements.
     pub fn etcd(self) -> &'static str {
-        // A later version that speaks a later one says so here.
+        // All versions so far implement the same etcd release.
         "3.6.0"
     }
 
-    /// As a number that grows with it, and is 0 for the oldest.
+    /// Encodes the version as a number that preserves the order. The oldest version is 0.
     pub fn number(self) -> u32 {
         match self {
             Version::OLDEST => 0,
@@ -45,7 +46,7 @@ impl Version {
         }
     }
 
-    /// The inverse of [`Version::number`].
+    /// Decodes a number produced by [`Version::number`].
     pub fn from_number(number: u32) -> Version {
         let half = |bits: u32| u16::try_from(bits & 0xffff).expect("no more than 16 bits");
         let version = Version {
@@ -68,7 +69,7 @@ impl Display for Version {
     }
 }
 
-/// What stands in the place of a version, and is none.
+/// Error returned when a string is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a version such as 0.1")]
 pub struct NotAVersion;
@@ -76,7 +77,7 @@ pub struct NotAVersion;
 impl FromStr for Version {
     type Err = NotAVersion;
 
-    /// Takes `0.1` and `0.1.0`; the last number tells nothing apart here.
+    /// Parses `0.1` or `0.1.0`. The patch number is ignored.
     fn from_str(text: &str) -> Result<Version, NotAVersion> {
         let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
         match numbers.as_deref() {

@@ -1,25 +1,25 @@
-//! What one transaction of the store writes beside it, and lets go of.
+//! The blobs that one store transaction writes and releases.
 
 use super::{BlobRef, Blobs};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::io;
 
-/// Bytes that are written together.
+/// Size in bytes of the buffer that combines adjacent blob writes.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Dropping it undoes everything.
+/// The blob writes and releases of one store transaction. Dropping it without a commit rolls them back.
 pub(in crate::storage) struct BlobChange {
     blobs: Blobs,
-    /// References that rows of the transaction hold.
+    /// References held by rows that the transaction writes.
     taken: Vec<BlobRef>,
-    /// References of rows that it removes.
+    /// References held by rows that the transaction removes.
     freed: Vec<BlobRef>,
-    /// The last blob that it wrote.
+    /// The last blob that the transaction wrote.
     last: Option<BlobRef>,
-    /// What the store is to know the file by from now on.
+    /// The new witness blob, by which startup detects an older copy of the blob file.
     witness: Option<BlobRef>,
-    /// Bytes that are still to be written, from `buffer_at` on.
+    /// Bytes that are not written yet. They belong at file offset `buffer_at`.
     buffer: Vec<u8>,
     buffer_at: u64,
 }
@@ -38,10 +38,10 @@ impl BlobChange {
         }
     }
 
-    /// Writes `bytes`.
+    /// Allocates a blob and writes `bytes` to it. The write may be buffered.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn write(&mut self, bytes: &[u8]) -> io::Result<BlobRef> {
         let offset = self.blobs.state().space.allocate(bytes.len() as u64);
         let blob = BlobRef::new(offset, bytes);
@@ -62,10 +62,10 @@ impl BlobChange {
         Ok(blob)
     }
 
-    /// Writes the bytes of the log entry of `index`, unless they are there.
+    /// Writes the data of log entry `index`, unless it is already in the file.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn put_entry(
         &mut self,
         index: u64,
@@ -76,10 +76,10 @@ impl BlobChange {
         Ok(blob)
     }
 
-    /// Refers to the value where its entry has it, or writes it.
+    /// Returns a reference into the stored log entry that contains `value`, or writes `value` as a new blob.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn share(&mut self, value: &Bytes) -> io::Result<BlobRef> {
         let state = self.blobs.state();
         let known = state.sources.find(value);
@@ -91,19 +91,20 @@ impl BlobChange {
         self.write(value)
     }
 
-    /// Takes note that another row refers to the bytes of `blob`.
+    /// Records that one more row refers to the bytes of `blob`.
     pub(super) fn take(&mut self, blob: BlobRef) {
         self.blobs.state().space.take(blob);
         self.taken.push(blob);
     }
 
-    /// Takes note that the row which referred to it is gone.
+    /// Records that a row which referred to `blob` has been removed.
     pub(in crate::storage) fn free(&mut self, blob: BlobRef) {
         self.freed.push(blob);
     }
 
-    /// The blob that the store is to refer to when it is synced, so that a start can tell the file from an older copy: the last one
-    /// that was written. `None` if the one before is as good.
+    /// Makes the last blob written the new witness and returns it. The store records the witness when it is synced, so
+    /// that startup can detect an older copy of the blob file. Returns `None` if no blob was written since the last
+    /// sync.
     pub(in crate::storage) fn new_witness(&mut self) -> Option<BlobRef> {
         let state = self.blobs.state();
         let (last, old) = (self.last.or(state.last), state.witness);
@@ -115,15 +116,16 @@ impl BlobChange {
         self.witness
     }
 
-    /// The blob that the store is known by has been written elsewhere.
+    /// Records that defragmentation has moved the witness blob to `to`.
     pub(super) fn witness_moved(&mut self, to: Option<BlobRef>) {
         self.witness = to;
     }
 
-    /// Writes what is still in memory. With `durably`, it survives a crash once the disk's barrier has been awaited.
+    /// Writes out the buffered bytes. With `durably`, also syncs the file, so that the blobs are durable after the
+    /// disk's next barrier.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write or the sync fails.
     pub(in crate::storage) fn write_out(&mut self, durably: bool) -> io::Result<()> {
         self.flush()?;
         if durably && !planted(Bug::BlobsUnsynced) {
@@ -132,7 +134,8 @@ impl BlobChange {
         Ok(())
     }
 
-    /// The transaction has been committed, and synced or not; entries up to `applied` have been applied.
+    /// Completes the change after its transaction has committed. `synced` is whether the store was synced, and
+    /// `applied` is the applied index that the transaction stored, if any.
     pub(in crate::storage) fn committed(mut self, synced: bool, applied: Option<u64>) {
         self.taken.clear();
         let mut state = self.blobs.state();
@@ -147,7 +150,8 @@ impl BlobChange {
         }
     }
 
-    /// Keeps what has been written although no row refers to it yet: until another change frees it.
+    /// Keeps the written blobs allocated although no row refers to them yet. A later change must free the returned
+    /// references.
     pub(in crate::storage) fn hold(mut self) -> Vec<BlobRef> {
         let mut state = self.blobs.state();
         state.last = self.last.or(state.last);
@@ -171,7 +175,8 @@ impl Drop for BlobChange {
             return;
         }
         let mut state = self.blobs.state();
-        // Whoever wrote them may have meant them for good, and there is no telling which ones.
+        // Some known entry locations may point to the blobs that are freed here. It is unknown which ones, so drop them
+        // all.
         state.sources.applied(u64::MAX);
         for blob in self.taken.drain(..) {
             state.space.give_back(blob);

@@ -1,9 +1,9 @@
-//! Large values and log entries, beside the store: a file of their bytes, one blob behind the other. In a page of redb a value of
-//! two thousand bytes would take four thousand, and would be written once for the log and once for its key. Here both refer to the
-//! same bytes.
+//! The blob file, which stores large values and log entries back to back, outside the redb file. In redb, a 2,000-byte
+//! value would take a 4,000-byte page and would be written twice, for the log and for its key. Here both rows refer to
+//! the same bytes.
 //!
-//! A row whose value lies here begins with a reference ([`BlobRef`]). What no row refers to any more is free once the store that
-//! says so is synced, and nobody reads an older one; then other blobs take its place.
+//! A row whose data is in this file starts with a [`BlobRef`]. A blob's space is reused once no row refers to it, the
+//! store has been synced in that state, and no reader holds an older state.
 
 mod change;
 mod closing;
@@ -27,63 +27,65 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// What is smaller stays in its row. Simulated values are short, and some of them are to lie here.
+/// Minimum size of a value or entry that goes into the blob file. It is tiny in simulations, so that some of their
+/// short values do.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Entries of a record of the journal that take so many bytes are written here before it, and it refers to them: a second sync costs
-/// less than writing them twice.
+/// Minimum total size of the large entries in a write-ahead log (journal) record at which the record refers to them in
+/// the blob file. From this size on, a second sync is cheaper than writing the entries twice.
 pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
 
-/// Once so many bytes have been written, the store is synced: a start applies again what has been written since.
+/// Number of blob bytes written after which the store is synced. It bounds the work that a restart has to redo.
 const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 
-/// The file grows by this, bytes.
+/// Number of bytes by which the blob file grows at a time.
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Whether the journal is to refer to `entries` instead of holding them.
+/// Returns whether the journal should refer to `entries` in the blob file instead of holding them inline.
 pub(super) fn go_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
     let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
     large.sum::<usize>() >= BY_REFERENCE_BYTES_MIN
 }
 
-/// The open file; clones share it.
+/// The open blob file, which holds large values and log entries. Clones refer to the same file.
 #[derive(Clone, Debug)]
 pub(super) struct Blobs(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     file: Box<dyn StorageBackend>,
-    /// Locked by whoever writes, who is one at a time, and by those who begin to read.
+    /// Locked by the single writer, and briefly when a reader is created.
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
     space: Space,
-    /// Bytes that the file has.
+    /// File length in bytes.
     len: u64,
-    /// Whether something was written since the last sync.
+    /// Whether anything was written since the last sync of this file.
     is_dirty: bool,
     /// Whether a sync has ever failed.
     has_failed_sync: bool,
-    /// Bytes written since the store was synced.
+    /// Bytes written since the store was last synced.
     written: u64,
-    /// The last blob that was written since then, if any was.
+    /// The last blob written since the store was last synced, if any.
     last: Option<BlobRef>,
-    /// The blob by which a start knows the file: the store refers to it.
+    /// The blob that the store records, so that startup can detect an older copy of this file.
     witness: Option<BlobRef>,
-    /// Entries in memory whose bytes are here.
+    /// File locations of the log entries that are also in memory.
     sources: Sources,
-    /// Held by everybody who began to read since the store was synced last.
+    /// Token held by every reader that was created since the store was last synced.
     readers: Arc<()>,
-    /// What rows let go of since then.
+    /// Blobs that rows have released since the store was last synced.
     freed: Vec<BlobRef>,
-    /// What they let go of before, with those who may still read it; the oldest first.
+    /// Blobs released before earlier syncs, oldest first, each group with the token of the readers that may still use
+    /// it.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 
-/// For somebody who reads an older state of the store: keeps the blobs that it refers to.
+/// Reads blobs. While it exists, the blobs visible in its state of the store are not reused.
 #[derive(Clone, Debug)]
 pub(super) struct BlobReader {
     blobs: Blobs,
@@ -91,10 +93,10 @@ pub(super) struct BlobReader {
 }
 
 impl Blobs {
-    /// Until [`Blobs::begin`] says what is free, all of the file counts as taken.
+    /// Opens the blob file. All of it counts as allocated until [`Blobs::begin`] is called.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the file length cannot be read.
     pub(super) fn open(file: Box<dyn StorageBackend>) -> io::Result<Blobs> {
         let len = file.len()?;
         let state = State {
@@ -116,10 +118,11 @@ impl Blobs {
         })))
     }
 
-    /// Makes sure that this is the file that the store was last synced beside: it has `witness`.
+    /// Checks that the file contains `witness`, which shows that it is not older than the store.
     ///
     /// # Errors
-    /// [`StorageError::OtherBlobs`], [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::OtherBlobs`] if the blob is missing or damaged, and [`StorageError::Failed`] on a disk
+    /// error.
     pub(super) fn recognise(&self, witness: Option<BlobRef>) -> Result<(), StorageError> {
         let Some(blob) = witness else {
             return Ok(());
@@ -137,10 +140,10 @@ impl Blobs {
         }
     }
 
-    /// Takes note of all blobs that the store's rows refer to: the rest of the file is free.
+    /// Marks the blobs in `used` as allocated and the rest of the file as free.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if one of them lies outside of the file.
+    /// Returns [`StorageError::Corrupt`] if a blob extends beyond the end of the file.
     pub(super) fn begin(&self, used: &[BlobRef]) -> Result<(), StorageError> {
         let mut state = self.state();
         let len = state.len;
@@ -150,7 +153,7 @@ impl Blobs {
                 lost.end()
             )));
         }
-        // What was let go of while the store was opened is not among them.
+        // Blobs released while the store was being opened are not in `used`, so they must not be freed again.
         (state.freed, state.retired) = (Vec::new(), VecDeque::new());
         state.sources = Sources::default();
         state.space = Space::default();
@@ -158,17 +161,17 @@ impl Blobs {
         Ok(())
     }
 
-    /// Takes note of where the entry of `index` lies that `bytes` were read from.
+    /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
     pub(super) fn found(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
         self.state().sources.add(index, bytes, blob);
     }
 
-    /// Begins what one transaction of the store changes.
+    /// Starts the blob changes of one store transaction.
     pub(super) fn change(&self) -> BlobChange {
         BlobChange::new(self.clone())
     }
 
-    /// To be called before the state of the store that refers to them is opened.
+    /// Returns a reader. Call this before opening the read transaction whose blobs it is to read.
     pub(super) fn reader(&self) -> BlobReader {
         BlobReader {
             blobs: self.clone(),
@@ -176,23 +179,23 @@ impl Blobs {
         }
     }
 
-    /// Whether the store should be synced.
+    /// Returns whether enough blob data has been written that the store should be synced.
     pub(super) fn are_many(&self) -> bool {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
-    /// Whether an eighth of the file is free, and more than it grows by.
+    /// Returns whether the free space exceeds both an eighth of the file and one growth step.
     pub(super) fn has_large_gaps(&self) -> bool {
         let state = self.state();
         state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
     }
 
-    /// Size of the file.
+    /// Returns the file size in bytes.
     pub(super) fn size_bytes(&self) -> u64 {
         self.state().len
     }
 
-    /// Appends the bytes of a blob to `to`.
+    /// Reads `blob`, appends it to `to` and verifies its checksum.
     fn read(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = to.len();
         to.resize(start + blob.len as usize, 0);
@@ -221,7 +224,7 @@ impl Blobs {
         self.0.file.write(offset, bytes)
     }
 
-    /// Makes durable what has been written.
+    /// Syncs the file if it has unsynced writes.
     fn sync(&self) -> io::Result<()> {
         if std::mem::take(&mut self.state().is_dirty) {
             let synced = self.0.file.sync_data();
@@ -230,10 +233,10 @@ impl Blobs {
         Ok(())
     }
 
-    /// Lets go of the file's end, where no blob lies.
+    /// Truncates the file after its last allocated block.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the file cannot be truncated.
     pub(super) fn shorten(&self) -> io::Result<()> {
         let mut state = self.state();
         state.reclaim();
@@ -252,7 +255,7 @@ impl Blobs {
 }
 
 impl State {
-    /// The store was synced: what was freed before is free once nobody reads an older state any more.
+    /// Handles a sync of the store. The blobs released before it become free once their readers are gone.
     fn synced(&mut self) {
         (self.written, self.last) = (0, None);
         let readers = std::mem::take(&mut self.readers);
@@ -262,7 +265,7 @@ impl State {
         self.reclaim();
     }
 
-    /// Frees what nobody can read any more.
+    /// Frees the retired blobs that no reader can access any more.
     fn reclaim(&mut self) {
         while let Some((_, freed)) = self
             .retired
@@ -274,20 +277,20 @@ impl State {
 }
 
 impl BlobReader {
-    /// Bytes of a blob.
+    /// Reads a blob.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when they are not what was written, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] on a checksum mismatch and [`StorageError::Failed`] on a disk error.
     pub(super) fn read(&self, blob: BlobRef) -> Result<Bytes, StorageError> {
         let mut bytes = Vec::with_capacity(blob.len as usize);
         self.read_to(blob, &mut bytes)?;
         Ok(bytes.into())
     }
 
-    /// The same, appended to `to`.
+    /// Reads a blob and appends it to `to`.
     ///
     /// # Errors
-    /// Those of [`BlobReader::read`].
+    /// Fails in the same cases as [`BlobReader::read`].
     pub(super) fn read_to(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         self.blobs.read(blob, to)
     }

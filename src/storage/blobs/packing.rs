@@ -1,16 +1,16 @@
-//! Blobs from the file's end moved into its gaps, while the store is built anew.
+//! Moves blobs from the end of the blob file into its gaps during defragmentation.
 
 use super::{BlobChange, BlobReader, BlobRef, Blobs, join, split};
 use crate::storage::StorageError;
 use std::collections::BTreeMap;
 
-/// Rows that are copied into another store, with the places of their blobs there.
+/// Moves blobs into earlier gaps during defragmentation, and rewrites the rows that refer to them.
 pub(in crate::storage) struct Packing {
     reader: BlobReader,
     change: BlobChange,
-    /// Blobs that end behind this byte move.
+    /// File offset beyond which blobs are moved.
     limit: u64,
-    /// What has moved: from where, how many bytes, and to where.
+    /// The moved blobs: a map from the old offset to the length and the new offset.
     moved: BTreeMap<u64, (u64, u64)>,
 }
 
@@ -26,10 +26,11 @@ impl Packing {
         }
     }
 
-    /// The row that refers to the same bytes in their new place; `None` if they stay, or there are none.
+    /// Moves the blob of `row` if it ends beyond the limit, and returns the updated row. Returns `None` if the row has
+    /// no blob or the blob stays.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for bytes that have rotted, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
     pub(in crate::storage) fn moved(
         &mut self,
         row: &[u8],
@@ -57,10 +58,10 @@ impl Packing {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Likewise for the row by which the store knows the file.
+    /// Moves the witness blob like [`Packing::moved`], and records its new location.
     ///
     /// # Errors
-    /// Those of [`Packing::moved`].
+    /// Fails in the same cases as [`Packing::moved`].
     pub(in crate::storage) fn moved_witness(
         &mut self,
         row: &[u8],
@@ -73,16 +74,16 @@ impl Packing {
         Ok(moved)
     }
 
-    /// Makes durable what has moved.
+    /// Writes and syncs the moved blobs.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(in crate::storage) fn finish(mut self) -> Result<BlobChange, StorageError> {
         self.change.write_out(true).map_err(redb::Error::Io)?;
         Ok(self.change)
     }
 
-    /// Where `blob` lies if it is a part of one that has moved.
+    /// Returns the new location of `blob` if it is part of a blob that has already moved.
     fn moved_with_another(&self, blob: BlobRef) -> Option<BlobRef> {
         let (from, (len, to)) = self.moved.range(..=blob.offset).next_back()?;
         let offset = to + (blob.offset - from);

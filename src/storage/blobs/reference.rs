@@ -1,7 +1,7 @@
-//! What a row says instead of bytes that lie beside the store.
+//! Blob references, which a row holds in place of data that is stored in the blob file.
 //!
-//! Such a row begins with a zero byte, which no protobuf message does; then offset (8 bytes), length (4) and XXH3 (8) of the bytes,
-//! all big-endian, and then the row without them.
+//! Such a row starts with a zero byte, which no protobuf message does. The offset (8 bytes), length (4) and XXH3 (8) of
+//! the data follow, all big-endian, and then the rest of the message.
 
 use crate::storage::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
@@ -11,7 +11,7 @@ const MARK: u8 = 0;
 
 const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
 
-/// Where bytes lie, and what they are.
+/// Location and checksum of a blob in the blob file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::storage) struct BlobRef {
     pub(super) offset: u64,
@@ -20,7 +20,8 @@ pub(in crate::storage) struct BlobRef {
 }
 
 impl BlobRef {
-    /// Of `bytes` that lie at `offset`. `None` for more than any message has.
+    /// Creates the reference for `bytes` stored at `offset`. Returns `None` if their length exceeds `u32`, which no
+    /// message does.
     pub(super) fn new(offset: u64, bytes: &[u8]) -> Option<BlobRef> {
         Some(BlobRef {
             offset,
@@ -29,23 +30,23 @@ impl BlobRef {
         })
     }
 
-    /// The same bytes in another place.
+    /// Returns a reference to the same bytes at a new offset.
     pub(super) fn at(self, offset: u64) -> BlobRef {
         BlobRef { offset, ..self }
     }
 
-    /// Where the next one may begin.
+    /// Returns the offset just past the blob.
     pub(super) fn end(self) -> u64 {
         self.offset.saturating_add(u64::from(self.len))
     }
 
-    /// Whether these are its bytes.
+    /// Returns whether `bytes` match the blob's checksum.
     pub(super) fn is_of(self, bytes: &[u8]) -> bool {
         self.checksum == xxh3_64(bytes)
     }
 }
 
-/// The row that refers to `blob` and says `rest` besides.
+/// Builds a row from a blob reference and the rest of the message.
 pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(REFERENCE_BYTES + rest.len() + 8);
     row.push(MARK);
@@ -56,10 +57,10 @@ pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     row
 }
 
-/// The blob that a row refers to, if it does, and what it says besides.
+/// Splits a row into its blob reference, if it has one, and the rest of the message.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for a row that is too short.
+/// Returns [`StorageError::Corrupt`] if the reference is truncated.
 pub(in crate::storage) fn split(row: &[u8]) -> Result<(Option<BlobRef>, &[u8]), StorageError> {
     if row.first() != Some(&MARK) {
         return Ok((None, row));

@@ -1,17 +1,18 @@
-//! Entries whose bytes are in the file, and in memory as well. Applying an entry writes values that are slices of it, so where they lie
-//! in memory says where they are in the file.
+//! Tracks log entries whose data is both in the blob file and in memory. The values that apply writes are slices of
+//! their entry, so a value's memory address gives its offset in the file.
 
 use super::BlobRef;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Bytes of entries that are kept for it. They are those that have been stored and not applied, which raft keeps as well.
+/// Maximum total size in bytes of the tracked entries. These are stored but not yet applied, so raft keeps them in
+/// memory too.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
-/// See the module's description.
+/// Maps the memory addresses of unapplied log entries to their offsets in the blob file.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
-    /// By address. Memory that is held is not given to others, so no two of them overlap.
+    /// The entries by memory address. Holding their `Bytes` prevents reuse of the memory, so they never overlap.
     entries: BTreeMap<usize, Source>,
     bytes: usize,
 }
@@ -19,14 +20,14 @@ pub(super) struct Sources {
 #[derive(Debug)]
 struct Source {
     bytes: Bytes,
-    /// Of its first byte.
+    /// Offset of the entry's data in the blob file.
     offset: u64,
-    /// Index in the log.
+    /// Log index of the entry.
     index: u64,
 }
 
 impl Sources {
-    /// Takes note of the entry of `index`, which lies at `blob`.
+    /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
     pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
         let source = Source {
             bytes: bytes.clone(),
@@ -39,7 +40,7 @@ impl Sources {
         }
     }
 
-    /// Where `slice` lies in the file, if it is a part of an entry.
+    /// Returns the file offset of `slice` if it is part of a tracked entry.
     pub(super) fn find(&self, slice: &Bytes) -> Option<u64> {
         let address = slice.as_ptr() as usize;
         let (start, source) = self.entries.range(..=address).next_back()?;
@@ -48,7 +49,8 @@ impl Sources {
         fits.then_some(source.offset + within as u64)
     }
 
-    /// Lets go of the entries up to `applied`: what they wrote has been stored.
+    /// Stops tracking the entries up to index `applied`, whose writes have been stored. Drops all entries if they
+    /// exceed the size limit.
     pub(super) fn applied(&mut self, applied: u64) {
         let too_many = self.bytes > KEPT_BYTES_MAX;
         self.entries

@@ -1,29 +1,29 @@
-//! Which parts of the file are free: blocks that no blob lies in. A blob needs no block of its own; those that are written together
-//! stand one right behind the other.
+//! Space allocation in the blob file. A block is free if no blob overlaps it. Blobs are not block-aligned: those
+//! written together are stored back to back.
 
 use super::BlobRef;
 use std::ops::Range;
 
-/// Bytes of a block.
+/// Size in bytes of an allocation block.
 const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
 
-/// See the module's description.
+/// Allocator for the blob file, with a reference count per block.
 #[derive(Debug, Default)]
 pub(super) struct Space {
-    /// How many blobs lie in each block, wholly or partly.
+    /// Number of blob references that overlap each block, fully or partly.
     uses: Vec<u32>,
-    /// How many blocks have none.
+    /// Number of blocks without any reference.
     free: usize,
-    /// Bytes that the next blobs get.
+    /// The free byte range from which the next blobs are allocated.
     run: Range<u64>,
-    /// Free blocks that were passed over when the file was last gone through, since the gaps are too small.
+    /// Number of free blocks that the last scan of the file skipped because their gaps were too small.
     passed_over: usize,
-    /// Whether nobody has said yet which blobs there are.
+    /// Whether the set of live blobs is still unknown, as it is while the store is being opened.
     is_unknown: bool,
 }
 
 impl Space {
-    /// A file of which nothing is known: new blobs stand behind it.
+    /// Creates an allocator for a file of `len` bytes with unknown contents. New blobs are appended.
     pub(super) fn taken(len: u64) -> Space {
         Space {
             uses: vec![1; blocks(0..len).len()],
@@ -33,7 +33,7 @@ impl Space {
         }
     }
 
-    /// Finds room for `len` bytes, as near behind the last ones as may be, and takes it.
+    /// Allocates `len` bytes as soon after the previous allocation as possible, and returns their offset.
     pub(super) fn allocate(&mut self, len: u64) -> u64 {
         if self.run.end - self.run.start < len {
             self.run = self.next_run(len);
@@ -44,8 +44,8 @@ impl Space {
         offset
     }
 
-    /// Once a quarter of the file is free, and more than when it was last gone through, the next blobs go there instead of behind
-    /// its end.
+    /// Switches from appending to filling gaps once a quarter of the file is free, provided that the free space has
+    /// grown since the last scan.
     pub(super) fn look_for_room(&mut self) {
         let is_at_end = self.run.end == u64::MAX;
         let is_worth_it = self.free > self.passed_over + self.passed_over / 8;
@@ -54,12 +54,12 @@ impl Space {
         }
     }
 
-    /// Takes note of a row that refers to a blob, or a part of one.
+    /// Records that a row refers to `blob`, which may be part of a larger blob.
     pub(super) fn take(&mut self, blob: BlobRef) {
         self.add(blob.offset..blob.end());
     }
 
-    /// Takes note that a row does no more.
+    /// Records that a row no longer refers to `blob`.
     pub(super) fn give_back(&mut self, blob: BlobRef) {
         if self.is_unknown {
             return;
@@ -71,18 +71,18 @@ impl Space {
         }
     }
 
-    /// Bytes of the blocks without a blob.
+    /// Returns the total size in bytes of the free blocks.
     pub(super) fn free_bytes(&self) -> u64 {
         self.free as u64 * BLOCK
     }
 
-    /// Bytes that all blobs would take in a file without gaps. The next ones go to the first gap.
+    /// Restarts allocation at the first gap, and returns the size that the file would have without gaps.
     pub(super) fn packed(&mut self) -> u64 {
         self.run = 0..0;
         (self.uses.len() - self.free) as u64 * BLOCK
     }
 
-    /// Bytes up to the end of the last blob's block. What stands behind them can go.
+    /// Drops the free blocks at the end, and returns the length to which the file can be truncated.
     pub(super) fn trim(&mut self) -> u64 {
         let used = self.uses.iter().rposition(|uses| *uses > 0);
         let used = used.map_or(0, |last| last + 1);
@@ -104,7 +104,7 @@ impl Space {
         }
     }
 
-    /// The next free blocks that hold `len` bytes, or all behind the file's end.
+    /// Finds the next gap that holds `len` bytes, or else the unbounded range after the last allocated block.
     fn next_run(&mut self, len: u64) -> Range<u64> {
         let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
         let from = usize::try_from(self.run.end / BLOCK).unwrap_or(usize::MAX);
@@ -157,7 +157,7 @@ mod tests {
             }
             blobs.insert(offset, len);
             total += len;
-            // A few hundred live at a time.
+            // Keep a few hundred blobs alive at a time.
             while blobs.len() > 300 {
                 let nth = usize::try_from(below(blobs.len() as u64)).unwrap();
                 let (&offset, &len) = blobs.iter().nth(nth).unwrap();

@@ -1,6 +1,6 @@
-//! What the store does not have yet, because a transaction for every entry would cost more than applying it: entries that are
-//! in the journal alone, and what was applied since the last transaction. The next transaction begins with it. After a
-//! crash the journal gives the entries back, and they are applied again.
+//! The write buffer. A transaction per entry would cost more than applying the entry, so entries that are only in the
+//! write-ahead log (journal), and the writes applied since the last transaction, wait in memory. The next transaction
+//! stores them first. After a crash, the entries are recovered from the journal and applied again.
 
 use crate::state::{KvRecord, KvRevision, Meta, Write};
 use crate::storage::blobs::BlobRef;
@@ -9,51 +9,53 @@ use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
 
-/// Entries, and changes by entries, that may wait for a transaction, and their bytes: less than `node::log` keeps in memory,
-/// which reads none of them here.
+/// Maximum number of buffered entries, and of buffered writes. Both limits are below what `node::log` caches in memory,
+/// so that module never needs to read from this buffer.
 const WAITING_MAX: usize = 512;
+/// Maximum total size in bytes of the buffered entries, keys and values.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
-/// See the module's description.
+/// Log entries and applied writes that wait in memory for the next store transaction.
 #[derive(Default)]
 pub(in crate::storage) struct Ahead {
-    /// They follow on what the store has.
+    /// Log entries that continue the log in the store.
     pub(in crate::storage) entries: Vec<Entry>,
-    /// What the journal refers to of them.
+    /// Blobs to which the journal records of `entries` refer.
     pub(in crate::storage) held: Vec<BlobRef>,
-    /// The newest.
+    /// The latest hard state.
     pub(in crate::storage) hard_state: Option<HardState>,
-    /// In order.
+    /// The writes of the applied entries, in order.
     pub(in crate::storage) writes: Vec<Write>,
-    /// What is small of the state that `writes` leave.
+    /// The state machine's metadata after `writes`.
     pub(in crate::storage) state: Option<Meta>,
-    /// Those of `writes` that write keys, for readers.
+    /// The key versions in `writes`, indexed for readers.
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
-    /// Of entries and values.
+    /// Total size in bytes of the buffered entries, keys and values.
     pub(in crate::storage) bytes: usize,
-    /// Of keys and values alone, which [`Storage::kept_bytes`](crate::storage::Storage::kept_bytes) counts already.
+    /// Size in bytes of the buffered keys and values, which
+    /// [`Storage::kept_bytes`](crate::storage::Storage::kept_bytes) already includes.
     pub(in crate::storage) counted: u64,
-    /// Whether any of it makes the store smaller: only a transaction knows by how much.
+    /// Whether a buffered write removes a key version. Only a transaction can tell how much space that frees.
     frees: bool,
-    /// Values as of the last transaction, once somebody has read any.
+    /// View of the `kv` table as of the last transaction, opened by the first reader.
     pub(in crate::storage) stored: Option<Arc<Table>>,
 }
 
 impl Ahead {
-    /// Whether `entries` can wait, too.
+    /// Returns whether `entries` fit in the buffer.
     pub(in crate::storage) fn takes(&self, entries: &[Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.entries.len() + entries.len() <= WAITING_MAX && self.bytes + bytes <= WAITING_BYTES_MAX
     }
 
-    /// Takes entries and the hard state that came with them.
+    /// Buffers `entries` and the accompanying hard state.
     pub(in crate::storage) fn append(&mut self, entries: &[Entry], hard_state: &HardState) {
         self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.entries.extend_from_slice(entries);
         self.hard_state = Some(hard_state.clone());
     }
 
-    /// Takes what applying an entry wrote. Gives how many bytes of keys and values that is.
+    /// Buffers the writes of an applied entry. Returns the size in bytes of their keys and values.
     pub(in crate::storage) fn wrote(&mut self, writes: &[Write]) -> u64 {
         let before = self.counted;
         for write in writes {
@@ -80,12 +82,12 @@ impl Ahead {
         self.counted - before
     }
 
-    /// Readers are to look into the store again: another has taken its place.
+    /// Drops the cached table view, because defragmentation has replaced the store.
     pub(in crate::storage) fn forget_stored(&mut self) {
         self.stored = None;
     }
 
-    /// Whether more can wait.
+    /// Returns whether the buffer can keep growing, rather than needing a flush.
     pub(in crate::storage) fn has_room(&self) -> bool {
         let count = self.entries.len().max(self.writes.len());
         count < WAITING_MAX && self.bytes < WAITING_BYTES_MAX && !self.frees

@@ -1,37 +1,38 @@
-//! Marks: what tells the journal that a store was last synced beside from an older copy of it.
+//! Generation marks, which distinguish the store's current write-ahead log (journal) from an older copy of it.
 //!
-//! A journal whose generation has no record yet looks like any older one. So before the store is synced, the journal says durably
-//! which generation is to begin. The mark stands behind the records of the generation before, which are still needed, and so far
-//! from the file's beginning that the first record of the next one does not reach it. Until that record is durable, the mark is the
-//! only thing that says whose journal it is.
+//! A journal whose generation has no record yet looks like any older one. Before the store is synced, a mark that
+//! announces the next generation is therefore written and synced. It is placed after the records of the previous
+//! generation, which are still needed, and far enough from the start that the first new record does not overwrite it.
+//! Until that record is durable, only the mark ties the journal to its store.
 
 use super::record::{COMMIT_TAG, HEAD_BYTES, record_at, seed};
 use crate::storage::load::Newest;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What a mark begins with. No record does: none is so long.
+/// Magic bytes at the start of a mark. Read as a record length they would exceed the maximum, so no record starts with
+/// them.
 const MAGIC: [u8; 8] = *b"GHJMARK1";
 
-/// Magic, store, generation, and the checksum of these.
+/// Size in bytes of a mark: magic, store id, generation, and their checksum.
 pub(super) const MARK_BYTES: usize = 32;
 
-/// Marks begin at multiples of this, bytes, so that a disk tears no two of them.
+/// Alignment of marks in bytes, so that a torn write never damages two of them.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// No mark stands before this byte.
+/// Minimum file offset of a mark.
 const FIRST_PLACE: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
-/// A mark that was found.
+/// A mark in the journal file that announces a generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) store_id: u64,
-    /// The transaction that was about to be synced.
+    /// The announced generation: the number of the transaction that was about to be synced.
     pub(super) generation: u64,
-    /// Where it stands.
+    /// File offset of the mark.
     pub(super) at: u64,
 }
 
-/// The place of a new mark behind the records that end at `end`, elsewhere than at `taken`.
+/// Returns the offset for a new mark: after the records that end at `end`, and different from `taken`.
 pub(super) fn place(end: u64, taken: Option<u64>) -> u64 {
     let at = end.next_multiple_of(BLOCK as u64).max(FIRST_PLACE);
     match taken {
@@ -50,7 +51,7 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
     mark
 }
 
-/// All marks in the file's `bytes`, also those that later ones have replaced.
+/// Returns all valid marks in the file contents `bytes`, including superseded ones.
 pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
@@ -69,25 +70,25 @@ pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
     marks.collect()
 }
 
-/// Whether the journal has records of a later generation than the store: then that is the older of the two. A mark alone says
-/// nothing, since the power may have failed before the store was synced.
+/// Returns whether the journal has records of a later generation than the store, which means that the store is an older
+/// copy. A later mark alone proves nothing, because the power may have failed before the store was synced.
 pub(super) fn has_moved_on(marks: &[Mark], store: Newest, bytes: &[u8]) -> bool {
     let mut later = marks
         .iter()
         .filter(|mark| mark.store_id == store.store_id && mark.generation > store.generation);
-    // Beside a new store lies what is left of another one, or nothing.
+    // Next to a new store, the journal is either empty or left over from another store.
     store.commit > 0
         && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
 }
 
-/// How a journal is that does not belong beside the store, for humans.
+/// Returns a phrase for the error message that describes how a mismatched journal relates to the store.
 pub(super) fn describe(bytes: &[u8], marks: &[Mark], store: Newest) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();
     if marked.is_none() && !marks.is_empty() {
         return "belongs to another store than";
     }
-    // A record says its number in clear.
+    // A record's transaction number can be read without knowing its checksum seed.
     let first = bytes.get(HEAD_BYTES..).and_then(|message| {
         let mut number = message.strip_prefix(&[COMMIT_TAG])?;
         prost::encoding::decode_varint(&mut number).ok()

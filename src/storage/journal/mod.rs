@@ -1,12 +1,14 @@
-//! The journal: entries and hard states, appended and synced record by record, so that a proposal costs the disk one small
-//! write. The store takes the same in at once but is synced only now and then; what it has lost after a crash is in the
-//! journal, and opening the store puts it back.
+//! The write-ahead log (WAL), called the journal. Entries and hard states are appended and synced record by record, so
+//! that a proposal costs one small disk write. The store receives the same data but is synced only occasionally. After
+//! a crash, opening the store replays what it has lost from the journal.
 //!
-//! Records stand one behind the other from the file's beginning. Each time the store is synced, a new *generation* begins
-//! there, over the records of the last one; it is named after the store's transaction that was synced. A record is worth
-//! something only in its place and generation: its checksum says so. So the journal ends where a record does not match, be
-//! it torn, of an earlier generation, or nothing yet. Whether that is too early, the counter of commits knows; whether it is another
-//! journal than the one that the store was written beside, the store and a mark (`mark.rs`).
+//! Records are stored back to back from the start of the file. Each sync of the store begins a new *generation*, which
+//! overwrites the previous one from the start and has the number of the synced transaction. A record's checksum is
+//! valid only at its offset and in its generation. The journal therefore ends at the first mismatch: a torn record, one
+//! from an earlier generation, or unwritten space.
+//!
+//! The commit counter detects a journal that ends too early. The store's metadata and a generation mark (`mark.rs`)
+//! detect a journal that does not belong to the store.
 
 mod ahead;
 mod mark;
@@ -24,50 +26,53 @@ use record::{COMMIT_TAG, HEAD_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed
 use redb::StorageBackend;
 use std::io;
 
-/// Once a generation has grown to this, bytes, the store is synced and the next one begins. What a start may have to put back,
-/// and what the store holds in memory until its sync, grow with it.
+/// Size in bytes of a generation at which the store is synced and a new generation begins. It bounds the replay work at
+/// startup and the memory that the store holds until its sync.
 const GENERATION_BYTES_SOFT_MAX: u64 = 16 << 20;
 
-/// Likewise for the number of its records: a simulated run is short and wants many generations.
+/// Number of records at which a new generation begins. It is small in simulations, so that a short run has many
+/// generations.
 const GENERATION_RECORDS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
 
-/// The file grows by this, bytes, filled with zeros: a sync of bytes that are on the disk already has nothing else to write.
+/// Number of bytes by which the file grows. The new space is filled with zeros, so that later syncs need no metadata
+/// update.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Bytes that a start compares with checksums when it looks for records behind a damaged one. Values that clients wrote may look
-/// like many long records, and must not keep a member from starting; the counter of commits still notices what is missing.
+/// Maximum number of bytes that startup checksums while it searches for records after a damaged one. Client values may
+/// resemble many long records, and must not prevent a member from starting. The commit counter still detects any
+/// missing records.
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
-/// Longest file that a start reads into memory, bytes: no journal grows beyond it.
+/// Maximum file size in bytes that startup reads into memory. No valid journal is larger.
 const BYTES_MAX: u64 = GENERATION_BYTES_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Box<dyn StorageBackend>,
     store_id: u64,
-    /// Of checksums in this generation.
+    /// Checksum seed of the current generation.
     seed: u64,
-    /// Where the next record goes.
+    /// Offset of the next record.
     end: u64,
-    /// How many this generation has.
+    /// Number of records in the current generation.
     records: u64,
-    /// The newest transaction that it knows of: that of its last record, or the one that its generation is named after.
+    /// Number of the latest transaction: that of the last record, or the generation number if there is no record yet.
     newest: u64,
-    /// Where its newest mark stands, which is all that tells whose journal it is until the generation has a record.
+    /// Offset of the latest mark. Until the generation has a record, only the mark ties the journal to its store.
     marked_at: Option<u64>,
-    /// Whether nothing but the creation of a store has left anything in it.
+    /// Whether the file holds nothing except what the creation of a store writes.
     is_blank: bool,
-    /// Bytes that the file has.
+    /// File length in bytes.
     len: u64,
     buffer: Vec<u8>,
 }
 
 impl Journal {
-    /// The journal of a store that has come as far as `newest` says; and what it has that the store has lost, in order.
+    /// Opens the journal of a store at the position `newest`. Also returns the records that the store lacks, in order.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when a record is damaged that others follow, [`StorageError::OtherJournal`] when it is of another
-    /// moment than the store, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] if valid records follow a damaged one, [`StorageError::OtherJournal`] if the
+    /// journal does not match the store, and [`StorageError::Failed`] on a disk error.
     pub(super) fn open(
         file: Box<dyn StorageBackend>,
         newest: Newest,
@@ -122,21 +127,21 @@ impl Journal {
         if planted(Bug::JournalReplayMissesLast) {
             records.pop();
         }
-        // A store that was closed in good order has what its transactions brought, synced or not.
+        // A cleanly closed store already contains its transactions, even the unsynced ones.
         records.retain(|record| record.commit > newest.commit);
         Ok((journal, records))
     }
 
-    /// Begins a generation: the disk has all of the store up to transaction `commit`.
+    /// Begins a new generation, after the store has been synced up to transaction `commit`.
     pub(super) fn begin(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
 
-    /// Says durably that the generation of transaction `commit` is to begin. To be called before the store is synced.
+    /// Writes and syncs a mark that announces the generation `commit`. Call this before syncing the store.
     ///
     /// # Errors
-    /// The mark may be there or not.
+    /// Returns an I/O error, after which the mark may or may not be on disk.
     pub(super) fn mark(&mut self, commit: u64) -> io::Result<()> {
         self.mark_behind(self.end, commit)
     }
@@ -151,12 +156,12 @@ impl Journal {
         Ok(())
     }
 
-    /// Number of the newest transaction that it has, or after which its generation is named.
+    /// Returns the transaction number of the last record, or the generation number if there is no record yet.
     pub(super) fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Whether the store should be synced, so that the next generation can begin.
+    /// Returns whether the store should be synced, so that a new generation can begin.
     pub(super) fn is_full(&self) -> bool {
         self.end >= GENERATION_BYTES_SOFT_MAX || self.records >= GENERATION_RECORDS_MAX
     }
@@ -164,7 +169,7 @@ impl Journal {
     /// Appends `record` and syncs it.
     ///
     /// # Errors
-    /// The record may be there or not.
+    /// Returns an I/O error, after which the record may or may not be on disk.
     pub(super) fn append(&mut self, record: &pb::JournalRecord) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
@@ -179,7 +184,8 @@ impl Journal {
         buffer[4..HEAD_BYTES].copy_from_slice(&checksum.to_be_bytes());
         let end = self.end + buffer.len() as u64;
         if self.records == 0 && self.marked_at.is_some_and(|at| at < end) {
-            // Torn, it would take the mark with it.
+            // This record would overwrite the mark, and a torn write would lose both. Write the mark again beyond the
+            // record first.
             self.mark_behind(end, self.newest)?;
         }
         self.grow_to(end)?;
@@ -204,11 +210,11 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether a record stands somewhere behind the first that does not match. Each is written only when the one before is
-    /// durable, so a crash leaves none behind a torn one.
+    /// Returns whether a valid record follows the first invalid one. This indicates corruption: each record is written
+    /// only after the previous one is durable, so a crash leaves no record after a torn one.
     fn goes_on(&self, bytes: &[u8]) -> bool {
         let end = usize::try_from(self.end).unwrap_or(usize::MAX);
-        // Looking for what a message begins with spares nearly all checksums.
+        // Checking the first byte of the message avoids nearly all checksum computations.
         let begins = |at: &usize| bytes[at + HEAD_BYTES] == COMMIT_TAG;
         let places = end + 1..bytes.len().saturating_sub(HEAD_BYTES);
         let mut left = SEARCHED_BYTES_MAX;
@@ -230,7 +236,7 @@ impl Journal {
         false
     }
 
-    /// Whether nothing is in it but what the creation of a store may have left.
+    /// Returns whether the file holds nothing except what the creation of a store writes.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

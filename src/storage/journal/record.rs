@@ -1,25 +1,28 @@
-//! A record of the journal: its length, a checksum that is good for its place and generation alone, and what it says.
+//! Encoding of a write-ahead log (journal) record: its length, a checksum that is valid only at its offset and in its
+//! generation, and the message.
 
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Length and checksum of the record behind them.
+/// Size in bytes of a record header: length and checksum.
 pub(super) const HEAD_BYTES: usize = 4 + 8;
 
-/// First byte of a record's message: the field of its transaction's number, which is never 0.
+/// First byte of every record's message: the protobuf tag of the transaction number, which is never 0 and thus never
+/// omitted.
 pub(super) const COMMIT_TAG: u8 = 0x08;
 
-/// Longest record that is believed, bytes: far above what one `Ready` holds.
+/// Maximum accepted record size in bytes, far above the size of one raft `Ready`.
 pub(super) const RECORD_BYTES_MAX: usize = 1 << 30;
 
-/// Of the checksums in a generation.
+/// Returns the checksum seed for a generation of a store.
 pub(super) fn seed(store_id: u64, generation: u64) -> u64 {
     xxh3_64_with_seed(&generation.to_be_bytes(), store_id)
 }
 
-/// The record that stands at `at` of the file's `bytes`, and where the next one would.
+/// Decodes the record at offset `at` of the file contents `bytes`. Returns it with the offset of the next record, or
+/// `None` if it is invalid.
 pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::JournalRecord, u64)> {
     let rest = bytes.get(usize::try_from(at).ok()?..)?;
     let (length, rest) = rest.split_first_chunk()?;
@@ -31,7 +34,7 @@ pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::Journal
         return None;
     }
     let record = pb::JournalRecord::decode(body).ok()?;
-    // Only a record that says nothing has no length.
+    // A real record is never empty.
     (length > 0).then_some((record, at + (HEAD_BYTES + length) as u64))
 }
 

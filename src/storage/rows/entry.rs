@@ -1,4 +1,4 @@
-//! Rows of log entries. What a large one says lies beside the store.
+//! Encoding of log entries as rows. The data of a large entry is stored in the blob file.
 
 use super::record::{decode_entry, encode_entry};
 use crate::storage::StorageError;
@@ -6,10 +6,10 @@ use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChange, BlobReader, BlobRef, joi
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
-/// The row of `entry`, whose data are written if they are large.
+/// Encodes `entry` as a row, and writes its data to the blob file if it is large.
 ///
 /// # Errors
-/// [`StorageError::Failed`] when the disk fails.
+/// Returns [`StorageError::Failed`] on a disk error.
 pub(in crate::storage) fn entry_row(
     entry: &Entry,
     blobs: &mut BlobChange,
@@ -29,10 +29,11 @@ pub(in crate::storage) fn entry_row(
     Ok(join(blob, &encode_entry(&without_data)))
 }
 
-/// The entry of a row, and where its data are if they are not in the row.
+/// Decodes the row of a log entry. If its data is in the blob file, returns the entry without data and the blob
+/// reference.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for what nobody wrote under `index`.
+/// Returns [`StorageError::Corrupt`] if the row is not a valid entry with this `index`.
 pub(in crate::storage) fn decode_entry_row(
     index: u64,
     row: &[u8],
@@ -41,10 +42,11 @@ pub(in crate::storage) fn decode_entry_row(
     Ok((decode_entry(index, rest)?, blob))
 }
 
-/// The whole entry of a row.
+/// Decodes the row of a log entry, reading its data from the blob file if necessary.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for what nobody wrote under `index`, [`StorageError::Failed`] when the disk fails.
+/// Returns [`StorageError::Corrupt`] if the row is not a valid entry with this `index`, and [`StorageError::Failed`] on
+/// a disk error.
 pub(in crate::storage) fn read_entry(
     index: u64,
     row: &[u8],

@@ -1,13 +1,13 @@
-//! Rows that come in order and lie behind all others, as versions of keys and log entries do. One by one, redb would halve each full
-//! page and come back to neither half; together they fill one page after the other.
+//! Bulk insertion of sorted rows at the end of a table, as for key versions and log entries. With single inserts, redb
+//! splits each full page and leaves both halves half empty. Inserting through a cursor fills each page.
 
 use super::sealed::RowKey;
 use crate::storage::StorageError;
 use redb::{CursorError, Table};
 use std::ops::Bound;
 
-/// Puts `rows` into the table. Those that do not lie behind all others find their places too, and take the place of what had their
-/// key: `replaced` gets each of those.
+/// Inserts `rows`, using the fast path as long as each key is greater than all existing keys. Other rows are inserted
+/// one by one, and `replaced` is called with each row that they overwrite.
 pub(in crate::storage) fn put_in_order<'k, K: RowKey, R: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
     rows: impl IntoIterator<Item = (K::SelfType<'k>, R)>,
@@ -61,7 +61,7 @@ mod tests {
             wasted * 5 < stored,
             "{wasted} bytes are empty beside {stored}"
         );
-        // The last hundred again, and a hundred more.
+        // Overwrite the last hundred rows and append a hundred more.
         let mut replaced = Vec::new();
         let again = rows(4_900, 5_100, 2);
         put_in_order(&mut table, again, |index, before| {

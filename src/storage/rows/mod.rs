@@ -1,4 +1,4 @@
-//! What a row is: a record as bytes, its checksum, and its place among others.
+//! Rows of the store: record encoding, checksums and ordered insertion.
 
 pub(super) mod entry;
 pub(super) mod in_order;

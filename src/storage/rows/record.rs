@@ -1,4 +1,4 @@
-//! Rows to records and back. A row that cannot be read is corruption: only this program writes them.
+//! Conversion between records and rows. Only this program writes rows, so a row that cannot be decoded is corrupt.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{
@@ -126,7 +126,7 @@ pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, Storag
     })
 }
 
-/// Login index first, so that rows stand in the order of logins.
+/// Encodes a token key with the login index first, so that rows sort in login order.
 pub(in crate::storage) fn encode_token_key(key: &TokenKey) -> [u8; TOKEN_KEY_BYTES] {
     let mut row = [0; TOKEN_KEY_BYTES];
     row[..8].copy_from_slice(&key.index.to_be_bytes());
@@ -205,7 +205,7 @@ pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, Stor
     })
 }
 
-/// What raft is to know of the members. It is stored nowhere else, so that the two cannot differ.
+/// Derives raft's `ConfState` from the members. It is not stored separately, so that the two cannot diverge.
 pub(crate) fn conf_state(members: &BTreeMap<u64, MemberRecord>) -> ConfState {
     let (mut voters, mut learners) = (Vec::new(), Vec::new());
     for (id, member) in members {
@@ -263,7 +263,7 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
     }
 }
 
-/// An entry that says its index itself.
+/// Decodes a log entry from the write-ahead log (journal), where no row key gives its expected index.
 pub(in crate::storage) fn decode_journaled_entry(bytes: &Bytes) -> Result<Entry, StorageError> {
     Entry::parse_from_carllerche_bytes(bytes).map_err(|e| unreadable("a journaled entry", &e))
 }

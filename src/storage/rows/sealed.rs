@@ -1,8 +1,9 @@
-//! The checksum on every row. redb checks its pages when it opens a file and never again, so a page that rots while the
-//! member runs would be served as it is.
+//! Per-row checksums. redb verifies its pages only when it opens a file, so a page that is corrupted while the member
+//! runs would otherwise be served unnoticed.
 //!
-//! A stored row is the row and 8 bytes more, big-endian: XXH3 of the row, seeded with XXH3 of the key as redb stores it,
-//! seeded with XXH3 of the table's name. So a row is worth nothing in another place either.
+//! Each stored row is followed by 8 bytes, big-endian: the XXH3 of the row, seeded with the XXH3 of the key as redb
+//! stores it, seeded with the XXH3 of the table name. A row therefore also fails the check under another key or in
+//! another table.
 
 use crate::storage::StorageError;
 use crate::storage::guarded::Guarded;
@@ -16,12 +17,12 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 pub(in crate::storage) const CHECKSUM_BYTES: usize = 8;
 
-/// A table whose rows are sealed.
+/// A table whose rows end with a checksum.
 pub(in crate::storage) type SealedTable<K> = TableDefinition<'static, K, &'static [u8]>;
 
-/// A key that an error can name.
+/// A table key that can be shown in an error message.
 pub(in crate::storage) trait RowKey: redb::Key + 'static {
-    /// The key for humans.
+    /// Formats the key for an error message.
     fn name(key: &Self::SelfType<'_>) -> String;
 }
 
@@ -58,7 +59,7 @@ impl RowKey for &'static [u8] {
     }
 }
 
-/// `row` as it is stored under `key` of `table`.
+/// Appends the checksum for storing `row` under `key` in `table`.
 pub(in crate::storage) fn seal<K: RowKey>(
     table: SealedTable<K>,
     key: &K::SelfType<'_>,
@@ -69,10 +70,10 @@ pub(in crate::storage) fn seal<K: RowKey>(
     row
 }
 
-/// The row in what is stored under `key` of `table`.
+/// Verifies the checksum of a row stored under `key` in `table`, and returns the row without it.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`], naming table and key, when it is not what was sealed there.
+/// Returns [`StorageError::Corrupt`], naming the table and key, on a mismatch.
 pub(in crate::storage) fn unseal<'r, K: RowKey>(
     table: SealedTable<K>,
     key: &K::SelfType<'_>,
@@ -95,11 +96,11 @@ fn checksum<K: RowKey>(table: SealedTable<K>, key: &K::SelfType<'_>, row: &[u8])
     xxh3_64_with_seed(row, place)
 }
 
-/// Copies a table, if it is there, whose rows are sealed as those of `sealed_as`.
+/// Copies `table`, if it exists, and verifies its rows as rows of `sealed_as`.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] unless every row is as it was sealed, and as many arrive as the table has: a damaged page must not
-/// make rows vanish.
+/// Returns [`StorageError::Corrupt`] if a checksum does not match or the row counts differ. A damaged page must not
+/// make rows disappear silently.
 pub(in crate::storage) fn copy<K: RowKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,
@@ -109,10 +110,10 @@ pub(in crate::storage) fn copy<K: RowKey>(
     copy_changed(from, to, table, sealed_as, |_, _| Ok(None))
 }
 
-/// The same, with other rows in the place of those for which `change` gives one.
+/// Copies a table like [`copy`], but replaces each row for which `change` returns a new one.
 ///
 /// # Errors
-/// Those of [`copy`] and of `change`.
+/// Returns the errors of [`copy`] and of `change`.
 pub(in crate::storage) fn copy_changed<K: RowKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,

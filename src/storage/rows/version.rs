@@ -1,4 +1,4 @@
-//! Rows of versions of keys. A large value lies beside the store.
+//! Encoding of key versions as rows. A large value is stored in the blob file.
 
 use super::record::{decode_kv, encode_kv};
 use super::sealed::CHECKSUM_BYTES;
@@ -8,16 +8,16 @@ use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChange, BlobReader, BlobRef, joi
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// Number of `value` in `gatehousepb.KvRecord`, which has none above it.
+/// Field number of `value` in `gatehousepb.KvRecord`, which is the highest field number there.
 const VALUE_FIELD: u32 = 6;
 
-/// Bytes of its number and length.
+/// Maximum size in bytes of the tag and length prefix of the `value` field.
 const HEAD_BYTES_MAX: usize = 6;
 
-/// The row of `version`, whose value is written if it is large.
+/// Encodes `version` as a row, and stores its value in the blob file if it is large.
 ///
 /// # Errors
-/// [`StorageError::Failed`] when the disk fails.
+/// Returns [`StorageError::Failed`] on a disk error.
 pub(in crate::storage) fn encode_version(
     version: &KvRecord,
     blobs: &mut BlobChange,
@@ -34,10 +34,11 @@ pub(in crate::storage) fn encode_version(
     Ok(join(blob, &encode_kv(&without_value)))
 }
 
-/// What a row says, and where its value is if that is not in the row.
+/// Decodes the row of a key version. If its value is in the blob file, returns the record without a value and the blob
+/// reference.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for what nobody wrote.
+/// Returns [`StorageError::Corrupt`] if the row cannot be decoded.
 pub(in crate::storage) fn decode_version(
     row: &[u8],
 ) -> Result<(KvRecord, Option<BlobRef>), StorageError> {
@@ -45,16 +46,16 @@ pub(in crate::storage) fn decode_version(
     Ok((decode_kv(rest)?, blob))
 }
 
-/// What a row says, its value included.
+/// Decodes the row of a key version, reading its value from the blob file if necessary.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for what nobody wrote, [`StorageError::Failed`] when the disk fails.
+/// Returns [`StorageError::Corrupt`] if the row or its value is invalid, and [`StorageError::Failed`] on a disk error.
 pub(in crate::storage) fn read_version(
     row: &[u8],
     blobs: &BlobReader,
 ) -> Result<KvRecord, StorageError> {
     match split(row)? {
-        // One copy out of the page; the value is then a slice of it.
+        // Copy the row out of the page once. The value is a slice of that copy.
         (None, row) => decode_kv(Bytes::copy_from_slice(row)),
         (Some(blob), rest) => Ok(KvRecord {
             value: blobs.read(blob)?,
@@ -63,11 +64,11 @@ pub(in crate::storage) fn read_version(
     }
 }
 
-/// The row that says of itself what `rest` and the value at `blob` say together, as members send it to each other. Without `blobs`,
-/// its value is as long as that one and has nothing but zeros.
+/// Builds a self-contained row, as sent in snapshots, from `rest` and the value at `blob`. Without `blobs`, the value
+/// is replaced by zeros of the same length.
 ///
 /// # Errors
-/// Those of [`read_version`].
+/// Fails in the same cases as [`read_version`].
 pub(in crate::storage) fn whole_row(
     rest: &[u8],
     blob: BlobRef,
@@ -76,7 +77,7 @@ pub(in crate::storage) fn whole_row(
     let len = blob.len as usize;
     let mut row = Vec::with_capacity(rest.len() + HEAD_BYTES_MAX + len + CHECKSUM_BYTES);
     row.extend_from_slice(rest);
-    // The value comes last in a message.
+    // The value is the last field of the message.
     encode_key(VALUE_FIELD, WireType::LengthDelimited, &mut row);
     encode_varint(len as u64, &mut row);
     match blobs {
@@ -86,7 +87,7 @@ pub(in crate::storage) fn whole_row(
     Ok(row)
 }
 
-/// How many bytes a row takes, together with its value.
+/// Returns the stored size in bytes of a key version, including its checksum and its blob.
 pub(in crate::storage) fn size_of_version(row: &[u8], blob: Option<BlobRef>) -> u64 {
     (row.len() + CHECKSUM_BYTES) as u64 + blob.map_or(0, |blob| u64::from(blob.len))
 }

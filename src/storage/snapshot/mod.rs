@@ -1,6 +1,8 @@
-//! The replicated state as rows, for another member: everything in the store but the log and what is this member's own.
-//! The state machine lies in the store, so a snapshot is no file: it is one read transaction, and what is committed later
-//! does not show in it.
+//! Snapshots: the replicated state as rows, for another member. A snapshot holds everything in the store except the log
+//! and member-specific data.
+//!
+//! The state machine lives in the store, so a snapshot is not a file but a read transaction. Later commits are not
+//! visible in it.
 
 pub(super) mod backup;
 pub(crate) mod part;
@@ -23,10 +25,11 @@ use redb::{ReadTransaction, ReadableDatabase as _, TableError};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Whose row it is. The order is that of a snapshot's rows, the numbers are those of `gatehousepb.SnapshotTable`.
+/// The table to which a snapshot row belongs. Rows are sent in this order, and the numbers match
+/// `gatehousepb.SnapshotTable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowTable {
-    /// The state row of `meta`.
+    /// The `state` row of the `meta` table.
     State = 1,
     Users = 2,
     Roles = 3,
@@ -38,7 +41,7 @@ pub(crate) enum RowTable {
 }
 
 impl RowTable {
-    /// Every table, in the order of a snapshot's rows.
+    /// All tables, in the order in which a snapshot sends them.
     pub(crate) const ALL: [RowTable; 8] = [
         RowTable::State,
         RowTable::Users,
@@ -51,48 +54,48 @@ impl RowTable {
     ];
 }
 
-/// One row with all that it says, checksum included.
+/// One self-contained row of a snapshot, including its checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Row {
-    /// Whose.
+    /// The table that the row belongs to.
     pub(crate) table: RowTable,
-    /// Its key: text, bytes, or two numbers big-endian.
+    /// The encoded key: text, raw bytes or big-endian numbers.
     pub(crate) key: Bytes,
-    /// Its value.
+    /// The encoded record, followed by its checksum.
     pub(crate) value: Bytes,
 }
 
-/// A place between two rows.
+/// A position between two rows of a snapshot, from which reading resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     table: RowTable,
-    /// Behind this key; `None`: before the table's first row.
+    /// The key of the last row read, or `None` for the start of the table.
     behind: Option<Bytes>,
 }
 
 impl Place {
-    /// Before the first row of all.
+    /// The position before the first row of a snapshot.
     pub(crate) const START: Place = Place {
         table: RowTable::State,
         behind: None,
     };
 
-    /// Before the first version of a key.
+    /// The position before the first key version.
     const VERSIONS: Place = Place {
         table: RowTable::Kv,
         behind: None,
     };
 
-    /// Whether versions of keys may follow.
+    /// Returns whether more key versions may follow this position.
     fn is_among_versions(&self) -> bool {
         self.table == RowTable::Kv
     }
 }
 
-/// A key that travels.
+/// A table key that can be encoded as bytes for a snapshot.
 pub(super) trait Portable: RowKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
-    /// `None` for what was never packed.
+    /// Decodes a key. Returns `None` if `bytes` is not a valid result of `pack`.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
 }
 
@@ -151,27 +154,28 @@ impl Portable for (i64, i64) {
     }
 }
 
-/// The replicated state as of one commit.
+/// A read-only view of the replicated state as of one commit.
 pub(crate) struct Snapshot {
     store: ReadTransaction,
     blobs: BlobReader,
-    /// Closing it would end the transaction; dropped after that.
+    /// Keeps the database open, because closing it would end the transaction. Declared after `store`, so that it is
+    /// dropped later.
     _opened: Arc<Opened>,
     health: Health,
     /// Last applied index.
     pub(crate) index: u64,
-    /// Its term.
+    /// Term of the last applied entry.
     pub(crate) term: u64,
-    /// Who the members are.
+    /// The voters and learners.
     pub(crate) conf_state: ConfState,
 }
 
 impl Storage {
-    /// The replicated state as of now. While it is held, the store cannot reuse the space of what has changed
-    /// since.
+    /// Takes a snapshot of the current replicated state. While it is held, the store cannot reuse the space of rows
+    /// that change.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
     pub(crate) fn snapshot(&self) -> Result<Snapshot, StorageError> {
         self.store_ahead()?;
         self.health.guard(|| {
@@ -194,7 +198,7 @@ impl Storage {
 }
 
 impl Snapshot {
-    /// All of the state but the versions of keys.
+    /// Reads the state without its key versions.
     fn without_versions(&self) -> Result<Image, StorageError> {
         self.health.guard(|| {
             let state = MetaTable::open(&self.store)?.row(STATE_KEY)?;
@@ -202,11 +206,11 @@ impl Snapshot {
         })
     }
 
-    /// The rows from `place` on, at least one if there is any: the first with which they reach `bytes_soft_max` is the
-    /// last. Gives the place behind them, `None` at the end of all.
+    /// Reads rows from `place` until their size reaches `bytes_soft_max`, and at least one if any is left. Also returns
+    /// the position after them, or `None` at the end of the snapshot.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for a row that does not match its checksum: it must not travel.
+    /// Returns [`StorageError::Corrupt`] if a row fails its checksum, so that a corrupt row is never sent.
     pub(crate) fn rows(
         &self,
         place: &Place,
@@ -217,10 +221,11 @@ impl Snapshot {
             .guard(|| self.read_rows(place, bytes_soft_max, blobs))
     }
 
-    /// Rows of the same lengths, without reading large values.
+    /// Reads rows like [`Snapshot::rows`], but fills large values with zeros instead of reading them. This suffices to
+    /// compute sizes.
     ///
     /// # Errors
-    /// Those of [`Snapshot::rows`].
+    /// Fails in the same cases as [`Snapshot::rows`].
     fn lengths(
         &self,
         place: &Place,
@@ -271,7 +276,7 @@ impl Snapshot {
         Ok((batch.rows, next))
     }
 
-    /// What of `meta` is the cluster's and not this member's.
+    /// Adds the `state` row, the only row of `meta` that is replicated rather than member-specific.
     fn state_row(&self, behind: Option<&[u8]>, batch: &mut Batch) -> Result<(), StorageError> {
         if behind.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?
@@ -294,7 +299,7 @@ impl Snapshot {
         let behind = behind.map(|key| K::unpack(key).expect("packed here"));
         let start = behind.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {
-            // Only that of the v2 API may be missing; a start has seen the others.
+            // Only the v2 table can be missing. Startup has checked the others.
             Err(TableError::TableDoesNotExist(_)) => return Ok(()),
             opened => opened?,
         };

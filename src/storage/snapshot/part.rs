@@ -1,19 +1,19 @@
-//! A part of a snapshot as it travels: rows as protobuf, and the checksum that chains it to the parts before.
+//! Wire format of a snapshot part: its rows as protobuf, and the checksum that chains it to the previous parts.
 
 pub(crate) use super::{Row, RowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Checksum before the first part.
+/// Initial value of the chained checksum, before the first part.
 pub(crate) const CHECKSUM_START: u64 = 0;
 
-/// The checksum after `rows`, given the one before them: it says what all rows so far are, and in which order.
+/// Extends the chained checksum `before` with `rows`. The result depends on the contents and order of all rows so far.
 pub(crate) fn checksum(before: u64, rows: &[Row]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {
         hash.update(&[row.table as u8]);
         for bytes in [&row.key, &row.value] {
-            // With its length, or a byte could move from the key to the value.
+            // Hash the length too, so that moving a byte from the key to the value changes the checksum.
             hash.update(&(bytes.len() as u64).to_le_bytes());
             hash.update(bytes);
         }
@@ -30,7 +30,7 @@ pub(crate) fn rows_to_pb(rows: Vec<Row>) -> Vec<pb::SnapshotRow> {
     rows.into_iter().map(row).collect()
 }
 
-/// The rows, unless one of them belongs to no table that this version knows.
+/// Converts rows from protobuf. Returns `None` if a row belongs to a table that this version does not know.
 pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<Row>> {
     let row = |row: pb::SnapshotRow| {
         let known = RowTable::ALL.into_iter();

@@ -1,4 +1,4 @@
-//! A backup put into a new store, for a new cluster.
+//! Restores a backup into a new store, for a new cluster.
 
 use super::backup::{BackupError, BackupFile};
 use super::{Portable as _, Row, RowTable};
@@ -11,23 +11,23 @@ use crate::storage::{Durability, Storage, StorageError, Tables};
 use raft::eraftpb::{HardState, SnapshotMetadata};
 use std::io::{Read, Seek};
 
-/// Why a backup could not become a store.
+/// An error from restoring a backup into a store.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The store cannot take it.
+    /// Writing to the store failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
 impl Storage {
-    /// Puts the state of `backup` in the place of this store's, as the beginning of a cluster of `members`. It is durable once
-    /// the disk's barrier has been awaited; until then nobody may start with the store.
+    /// Replaces the state of this store with that of `backup`, as the initial state of a cluster of `members`. The
+    /// result is durable after the disk's next barrier, and no member may start from the store before that.
     ///
     /// # Errors
-    /// [`RestoreError`].
+    /// Returns a [`RestoreError`] if the backup cannot be read or the store cannot be written.
     pub(crate) fn restore(
         &self,
         mut backup: BackupFile<impl Read + Seek + Send>,
@@ -57,11 +57,11 @@ impl Storage {
         Ok(())
     }
 
-    /// One transaction of its own, for what means nothing until it is installed: it need not be durable, since a start removes
-    /// whatever is staged.
+    /// Runs `change` in its own deferred transaction. This is meant for staged rows, which need not be durable because
+    /// startup removes them.
     ///
     /// # Errors
-    /// Those of `change`, and [`StorageError::Failed`] when the disk fails.
+    /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
     pub(crate) fn change(
         &self,
         change: impl FnOnce(&mut Tables<'_>) -> Result<(), StorageError>,
@@ -71,7 +71,7 @@ impl Storage {
         transaction.commit().map(drop)
     }
 
-    /// Makes what has been staged the state, as if a leader had sent it.
+    /// Installs the staged rows as the state, like a snapshot from a leader.
     fn begin_with(&self, meta: Meta, members: &[(u64, MemberRecord)]) -> Result<(), StorageError> {
         let mut snapshot = SnapshotMetadata::default();
         (snapshot.index, snapshot.term) = (meta.applied_index, meta.applied_term);

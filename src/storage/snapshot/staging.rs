@@ -1,6 +1,6 @@
-//! A snapshot on its way in. Its rows go into tables of their own, in as many transactions as it takes, and mean nothing:
-//! only the one transaction of the install puts them in the place of what the member had. Whatever a start finds there is
-//! removed, since nobody knows any more what it was to become.
+//! Staging of an incoming snapshot. Its rows go into separate tables, over any number of transactions, and have no
+//! effect until the single install transaction swaps them in. Startup removes any staged rows, because the state of
+//! their transfer is lost.
 
 use super::{Portable, Row, RowTable};
 use crate::planted::{Bug, planted};
@@ -21,7 +21,7 @@ use redb::{
     ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
 };
 
-// Their rows are sealed as those of the tables that they are to become.
+// Staged rows are checksummed as rows of the tables that they will replace.
 const STATE_STAGED: SealedTable<&str> = TableDefinition::new("staged_state");
 const USERS_STAGED: SealedTable<&str> = TableDefinition::new("staged_users");
 const ROLES_STAGED: SealedTable<&str> = TableDefinition::new("staged_roles");
@@ -31,7 +31,7 @@ const MEMBERS_STAGED: SealedTable<u64> = TableDefinition::new("staged_members");
 const V2_STAGED: SealedTable<&[u8]> = TableDefinition::new("staged_v2");
 
 impl Storage {
-    /// Removes what a former life had staged.
+    /// Removes any rows that were staged before the restart.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
         let left_over = self.health.guard(|| {
             let store = self.opened().database.begin_read()?;
@@ -47,7 +47,7 @@ impl Storage {
     }
 }
 
-/// Copies what is staged into a store that is built anew.
+/// Copies the staged tables into the new store during defragmentation.
 pub(in crate::storage) fn copy_staged(
     from: &ReadTransaction,
     to: &WriteTransaction,
@@ -63,15 +63,15 @@ pub(in crate::storage) fn copy_staged(
 }
 
 impl Tables<'_> {
-    /// Begins to stage a snapshot, in place of any other.
+    /// Starts staging a snapshot, and discards any previously staged one.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn begin_staging(&mut self) -> Result<(), StorageError> {
         if !planted(Bug::SnapshotStagingKept) {
             self.clear_staging()?;
         }
-        // A table exists once it has been opened for writing, and the install needs them all.
+        // Opening a table for writing creates it, and the install needs all of them to exist.
         self.health.guard(|| {
             drop(Guarded::new(self.transaction.open_table(STATE_STAGED)?));
             drop(Guarded::new(self.transaction.open_table(USERS_STAGED)?));
@@ -85,10 +85,10 @@ impl Tables<'_> {
         })
     }
 
-    /// Removes what has been staged.
+    /// Removes the staged tables.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn clear_staging(&mut self) -> Result<(), StorageError> {
         self.let_go_of_table(KV_STAGED, KV)?;
         self.health.guard(|| {
@@ -104,11 +104,11 @@ impl Tables<'_> {
         })
     }
 
-    /// Stages rows.
+    /// Writes `rows` to the staged tables.
     ///
     /// # Errors
-    /// [`StorageError::NotARow`] for a key that no table has and for a row that was not sealed under its key,
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::NotARow`] if a row has an invalid key or checksum, and [`StorageError::Failed`] on a
+    /// disk error.
     pub(crate) fn stage(&mut self, rows: &[Row]) -> Result<(), StorageError> {
         for group in rows.chunk_by(|one, other| one.table == other.table) {
             match group[0].table {
@@ -143,7 +143,7 @@ impl Tables<'_> {
         })
     }
 
-    /// Likewise for versions of keys, whose large values go beside the store.
+    /// Stages key versions, and moves their large values to the blob file.
     fn stage_versions(&self, rows: &[Row]) -> Result<(), StorageError> {
         let is_small = |row: &Row| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
@@ -168,7 +168,7 @@ impl Tables<'_> {
         self.stage_in(KV_STAGED, KV, &stored)
     }
 
-    /// Frees what the rows of a table refer to that is about to go.
+    /// Releases the blobs that the rows of `table` refer to, before the table is deleted.
     fn let_go_of_table<K: RowKey>(
         &self,
         table: SealedTable<K>,
@@ -183,12 +183,12 @@ impl Tables<'_> {
         Ok(())
     }
 
-    /// Puts what has been staged in the place of the replicated state, and an empty log behind it. Gives the new state,
-    /// read back from the tables.
+    /// Replaces the replicated state with the staged snapshot and empties the log. Returns the new state, read back
+    /// from the tables.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when it is not the state of `snapshot`'s index or cannot be read; the transaction must
-    /// then be dropped.
+    /// Returns [`StorageError::Corrupt`] if the staged state cannot be read or does not match `snapshot`. The caller
+    /// must then drop the transaction.
     pub(crate) fn install(&mut self, snapshot: &SnapshotMetadata) -> Result<Image, StorageError> {
         let meta = self.put_in_place(snapshot)?;
         let read = || load_image(self.transaction, meta, &mut Vec::new());
@@ -203,15 +203,16 @@ impl Tables<'_> {
         Ok(image)
     }
 
-    /// The same for whoever needs nothing of the new state but what is said of it in a few numbers.
+    /// Installs the staged snapshot like [`Tables::install`], but returns only the new metadata instead of reading the
+    /// state back.
     ///
     /// # Errors
-    /// Those of [`Tables::install`].
+    /// Fails in the same cases as [`Tables::install`].
     pub(in crate::storage) fn put_in_place(
         &mut self,
         snapshot: &SnapshotMetadata,
     ) -> Result<Meta, StorageError> {
-        // A table that is open can be neither renamed nor removed.
+        // An open table can be neither renamed nor deleted.
         (self.meta, self.log, self.kv) = (None, None, None);
         let state = self.staged_state()?;
         let meta = record::decode_meta(&state)?;
@@ -239,7 +240,7 @@ impl Tables<'_> {
         })?;
         self.put_meta_row(STATE_KEY, &state)?;
         self.put_log_start(snapshot.index + 1, snapshot.term)?;
-        // Whoever reads the new state opens them.
+        // Close the tables again, so that the caller can open them to read the new state.
         (self.meta, self.log, self.kv) = (None, None, None);
         Ok(meta)
     }

@@ -1,4 +1,4 @@
-//! What a backup holds is what a new cluster has, whatever form it has on the way.
+//! Tests of backup and restore: a restored cluster has the state that was backed up.
 
 use super::{IDENTITY, Memory, apply, ops};
 use crate::bolt::{Pages, Tree};
@@ -20,7 +20,8 @@ fn new_store() -> (Storage, Image) {
     (storage, loaded.image)
 }
 
-/// Everything that a backup has to hold: versions of all kinds, leases, and a role that does not fit into one row.
+/// Returns operations that cover everything a backup must hold: all kinds of key versions, leases, and a role that
+/// spans several rows.
 fn history() -> Vec<Op> {
     let key = |key: &str| Bytes::copy_from_slice(key.as_bytes());
     let put = |name: &str, length: usize, lease| {
@@ -120,7 +121,7 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         leases: before.leases.into_iter().map(lease).collect(),
         members: IDENTITY.members.iter().cloned().collect(),
         history: before.history,
-        // Neither do etcd's snapshots have it.
+        // Like etcd's snapshots, a backup has no v2 data.
         v2: v2::Image::default(),
     };
     assert_eq!(after, expected);
@@ -131,12 +132,12 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         kept.map(|(at, _)| read(at)).collect::<Vec<_>>()
     };
     assert_eq!(values(&restored), values(&storage));
-    // The state can be built, and says of itself what is stored.
+    // The restored image yields a state whose metadata matches the stored one.
     assert_eq!(State::restore(after.clone()).meta(), after.meta);
 }
 
-/// The database of an etcd with these versions of key `k`, by revision: puts, deletions (`Some(false)`), and marks that revisions were
-/// left out (`None`).
+/// Builds an etcd database with the given versions of the key `k`, by revision. `Some(true)` is a put, `Some(false)` a
+/// deletion, and `None` a revision bump marker.
 fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> Vec<u8> {
     let place = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
     let mut pages = Pages::new(4096);
@@ -177,7 +178,8 @@ fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> V
 #[test]
 fn versions_that_etcd_has_given_up_do_not_count() {
     let (put, deletion, left_out) = (Some(true), Some(false), None);
-    // Versions, the compaction that was asked for, what is kept, and the compacted and the newest revision.
+    // Columns: the versions, the scheduled compaction, the revisions that are kept, and the resulting compacted and
+    // latest revision.
     type Row<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
     let rows: [Row<'_>; 7] = [
         (&[(2, put), (3, put), (4, put)], 1, &[2, 3, 4], [1, 4]),
@@ -227,7 +229,7 @@ fn a_gap_or_a_later_format_is_refused() {
     }
 }
 
-/// Without its checksum, a file says nothing of damage but what its own parts say of each other.
+/// The checksum is removed, so damage can be detected only through inconsistencies within the file.
 #[test]
 fn a_damaged_database_of_etcd_is_an_error_or_harmless_but_never_a_panic() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");

@@ -1,4 +1,4 @@
-//! Large values and log entries lie beside the store, once, and their room is used again.
+//! Tests of the blob file: large values and log entries are stored once, and their space is reused.
 
 use super::journal::Files;
 use super::{append, entries};
@@ -15,7 +15,7 @@ fn at(main: i64) -> KvRevision {
     KvRevision { main, sub: 0 }
 }
 
-/// A log entry in which a value begins at byte 10, and what applying it writes.
+/// Returns a large log entry whose value starts at byte 10, and the write that applying it produces.
 fn put(index: u64, fill: u8) -> (Entry, Write) {
     let mut data = vec![fill; LARGE + 20];
     data[..10].fill(0);
@@ -35,7 +35,7 @@ fn put(index: u64, fill: u8) -> (Entry, Write) {
     (entry, Write::Kv(at(main), version))
 }
 
-/// Appends such an entry; gives what applying it writes.
+/// Appends a large log entry at `index` and returns the write that applying it produces.
 pub(super) fn append_put(storage: &Storage, index: u64) -> Write {
     let (entry, write) = put(index, u8::try_from(index).unwrap());
     append(storage, &[entry], index - 1, index - 1);
@@ -196,7 +196,7 @@ fn a_store_built_anew_packs_large_values_as_well() {
         append(&storage, &[entry], index - 1, index - 1);
         apply(&storage, &[write], index);
     }
-    // All but every tenth go, and the log but for its last two.
+    // Remove all versions except every tenth, and all log entries except the last two.
     let main = |index: u64| i64::try_from(index).unwrap() + 1;
     let gone = (1..=100).filter(|index| index % 10 != 0);
     let gone: Vec<_> = gone.map(|index| Write::KvGone(at(main(index)))).collect();
@@ -226,7 +226,7 @@ fn a_store_built_anew_packs_large_values_as_well() {
     kept(&storage);
 }
 
-/// Whoever applies an entry refers to its bytes instead of writing them, and building the store anew moves them.
+/// Apply refers to the entry's blob instead of writing the value again, and defragmentation moves that blob.
 #[test]
 fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
     let files = Files::default();
@@ -293,7 +293,7 @@ fn the_journal_refers_to_many_large_entries_instead_of_holding_them() {
     files.journal.read(0, &mut journal).unwrap();
     assert!(!journal.windows(LARGE).any(|bytes| bytes == [7; LARGE]));
     let killed = files.crashed();
-    // The member goes on, and then the power fails.
+    // Let the member continue, then cut the power.
     apply(&storage, &writes, count);
     sync(&storage);
     assert_eq!(used(&files), (LARGE + 10) * entries.len(), "stored once");

@@ -1,11 +1,11 @@
-//! What a crash takes from the store, the journal gives back.
+//! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
 use super::{IDENTITY, Memory, append, entries};
 use crate::storage::{Durability, Loaded, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
-/// What a member has on its disk.
+/// In-memory store, journal and blob file of one member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Files {
     pub(super) store: Durable,
@@ -23,7 +23,7 @@ impl Files {
         Storage::open(store, journal, self.blobs.clone(), &IDENTITY, 0)
     }
 
-    /// What a power cut leaves.
+    /// Returns a copy with only the synced contents, as after a power cut.
     pub(super) fn crashed(&self) -> Files {
         Files {
             store: self.store.crashed(),
@@ -33,7 +33,7 @@ impl Files {
     }
 }
 
-/// Memory of which a crash leaves what has been synced.
+/// An in-memory file that keeps only its synced contents in a crash.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Durable {
     view: Memory,
@@ -47,7 +47,7 @@ impl Durable {
         bytes
     }
 
-    /// What a power cut leaves.
+    /// Returns a copy with only the synced contents, as after a power cut.
     fn crashed(&self) -> Durable {
         let synced = self.synced.lock().unwrap().clone();
         let view = Memory::default();
@@ -96,7 +96,7 @@ fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
     let files = Files::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=6, 1), 1);
-    // Replaces the end of what has been journaled, in a transaction that is not synced either.
+    // Overwrite the tail of the journaled entries, in a transaction that does not sync the store either.
     let transaction = storage.begin(Durability::Journaled).unwrap();
     transaction.tables().append(&entries(5..=5, 2), 6).unwrap();
     let hard_state = HardState {
@@ -108,7 +108,7 @@ fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
     let newest = journaled(&storage, &entries(6..=7, 2), 2);
     let files = files.crashed();
     drop(storage);
-    // Twice: the first start has taken the journal into the store.
+    // Open twice. The first start replays the journal into the store, and the second must find the same state.
     for _ in 0..2 {
         let (storage, loaded) = files.open();
         assert_eq!((loaded.last_index, loaded.hard_state.term), (7, 2));
@@ -140,7 +140,7 @@ fn a_journal_ends_where_a_record_is_torn_or_of_an_earlier_generation() {
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
     }
-    // Synced, so that the next record stands where the first one did, and the others behind it as before.
+    // Sync the store, so that the next record overwrites the first one and the older records remain after it.
     append(&storage, &entries(5..=5, 1), 4, 0);
     journaled(&storage, &entries(6..=6, 1), 1);
     let sound = files.crashed();
@@ -195,7 +195,7 @@ fn a_damaged_record_that_others_follow_is_no_torn_one() {
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
     }
-    // Length, checksum and message of the first.
+    // Damage the length, checksum and message of the first record in turn.
     for byte in [0, 3, 5, 12, 40] {
         let rotten = files.crashed();
         let mut was = [0];

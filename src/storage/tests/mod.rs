@@ -1,4 +1,5 @@
-//! What is stored is what is found again, and somebody else's store is refused.
+//! Tests of the store: data survives reopening, and a foreign or corrupt store is rejected. The file is long because it
+//! also holds the fixtures that its submodules share.
 
 mod backup;
 mod blobs;
@@ -303,7 +304,8 @@ fn a_store_that_was_committed_beyond_its_log_is_corrupt() {
     ));
 }
 
-/// Applies entries that nobody refuses, in a store that has none yet. All of it is durable afterwards.
+/// Appends and applies `ops`, all of which must succeed, to a store with an empty log. Everything is durable
+/// afterwards.
 fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
     let mut state = State::restore(image);
     let count = ops.len() as u64;
@@ -332,7 +334,7 @@ fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
         };
         storage.applied(Some(state.meta()), &hard_state).unwrap();
     }
-    // What waits becomes durable with the next synced transaction.
+    // A synced transaction flushes the write buffer and makes it durable.
     append(storage, &[], count, count);
     state
 }
@@ -350,7 +352,7 @@ fn a_reopened_store_restores_the_same_state() {
     assert_eq!(storage.reader().unwrap().value(first).unwrap(), value);
 }
 
-/// At least one write of every kind, and one removal.
+/// Returns operations that produce at least one write of every kind, and one removal.
 fn ops() -> Vec<Op> {
     let put = |key: &str, value: &str| {
         Op::Put(Put {
@@ -470,8 +472,8 @@ fn opening_a_damaged_store_is_an_error_or_harmless_but_never_a_panic() {
 #[test]
 fn a_creation_that_was_cut_short_is_done_again() {
     let place = Place::new();
-    // As redb leaves it between its two syncs: a header without its magic number, and no page. The file has its own name
-    // only when the creation is complete.
+    // Recreate the state between redb's two syncs: a header without the magic number, and no pages. The file gets its
+    // final name only once the creation is complete.
     let mut file = std::fs::File::create(place.file().with_extension("new")).unwrap();
     file.set_len(1 << 20).unwrap();
     file.seek(SeekFrom::Start(9)).unwrap();
@@ -510,12 +512,12 @@ fn a_journal_longer_than_any_can_be_is_refused_and_not_read() {
     );
 }
 
-/// Memory that somebody else can change.
+/// An in-memory backend that a test can modify while the store has it open.
 #[derive(Clone, Debug, Default)]
 struct Memory(std::sync::Arc<redb::backends::InMemoryBackend>);
 
 impl Memory {
-    /// Changes one byte of every copy of `needle`.
+    /// Flips one bit in every occurrence of `needle`.
     fn rot(&self, needle: &[u8]) {
         let mut bytes = vec![0; usize::try_from(self.0.len().unwrap()).unwrap()];
         self.0.read(0, &mut bytes).unwrap();
@@ -566,7 +568,7 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
         value: Bytes::from_static(b"a value"),
         ..KvRecord::default()
     };
-    // redb keeps the pages it read last, whatever the size of its cache, so there must be many others.
+    // redb keeps its most recently read pages whatever its cache size, so many other rows are needed to evict this one.
     let others = (3..800).map(|main| KvRevision { main, sub: 0 });
     let large = KvRecord {
         value: Bytes::from(vec![1; 3000]),
@@ -589,7 +591,7 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
     assert!(error.contains("row 2.0 of table `kv`"), "{error}");
     let reported = storage.take_failure();
     assert!(matches!(reported, Some(StorageError::Corrupt { .. })));
-    // So does whoever applies entries.
+    // A new reader, such as the one that apply uses, fails too.
     assert!(storage.reader().unwrap().value(at).is_err());
 
     memory.rot(&[7; 100]);

@@ -1,4 +1,4 @@
-//! Files that an operator copied at different moments do not pass for one member's.
+//! Tests that a member rejects a mix of files that were copied at different times.
 
 use super::blobs::{append_put, apply, sync};
 use super::entries;
@@ -7,7 +7,8 @@ use crate::storage::{Durability, StorageError};
 use raft::eraftpb::HardState;
 use redb::StorageBackend as _;
 
-/// What somebody copied while the member did not run, in order: each time it had run, and journaled two more entries.
+/// Returns three successive offline copies of a member's files. Before each copy, the member ran and wrote two more
+/// entries to its write-ahead log (journal).
 fn copies() -> [Files; 3] {
     let mut files = Files::default();
     [1, 3, 5].map(|first| {
@@ -115,7 +116,7 @@ fn large_values_of_an_earlier_moment_than_the_store_are_refused() {
     drop(files.open());
 }
 
-/// It is longer than what stands before the mark, which is then all that tells whose journal it is.
+/// The record is long enough to reach the mark. Once the record is torn, only the mark ties the journal to its store.
 #[test]
 fn a_torn_first_record_leaves_the_mark_as_it_is() {
     let files = Files::default();

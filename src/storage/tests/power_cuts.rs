@@ -1,5 +1,5 @@
-//! The power fails at any operation of the disk, at starts too: the store opens again, with everything that was made durable, and
-//! never takes its own files for those of somebody else or of another moment.
+//! Cuts the power at random disk operations, including during startup. The store must reopen with everything that was
+//! durable, and must never reject its own files as foreign or mismatched.
 
 use super::{IDENTITY, entries};
 use crate::platform::{Disk, SimDisk};
@@ -9,13 +9,13 @@ use raft::eraftpb::{Entry, HardState};
 const SEEDS: u64 = 300;
 const BOOTS: u64 = 12;
 
-/// What the world was promised, and how a run went.
+/// State of one run: its RNG, the entries that must survive, and statistics.
 #[derive(Default)]
 struct Run {
     drawn: u64,
-    /// Index of the last entry that is durable.
+    /// Index of the last durable entry.
     durable: u64,
-    /// Boots in which the store opened.
+    /// Number of boots in which the store opened successfully.
     opened: u64,
 }
 
@@ -25,7 +25,8 @@ impl Run {
         self.drawn % limit
     }
 
-    /// Entries behind `last`, now and then so long that their record reaches beyond the mark.
+    /// Generates entries after index `last`. Some batches are so large that their write-ahead log (journal) record
+    /// extends beyond the mark.
     fn entries(&mut self, last: u64) -> Vec<Entry> {
         let count = match self.below(8) {
             0 => 200,
@@ -34,7 +35,7 @@ impl Run {
         entries(last + 1..=last + count, 1)
     }
 
-    /// Opens the store and writes until the power fails, or for a while.
+    /// Opens the store and writes a random number of batches, or until the power fails.
     async fn boot(&mut self, disk: &Disk) -> Result<(), StorageError> {
         let (store, journal, blobs) = (disk.backend(), disk.journal(), disk.blobs());
         let failed = |error| StorageError::from(redb::Error::Io(error));
@@ -84,7 +85,7 @@ async fn one_run(seed: u64) -> (u64, u64) {
             assert!(power.has_no_power(), "seed {seed}, boot {boot}: {error}");
         }
         match run.below(4) {
-            // Only the process ends.
+            // Kill only the process, so that no data is lost.
             0 => power.cut_power(),
             _ => power.crash(),
         }
@@ -101,7 +102,7 @@ fn a_store_opens_again_wherever_the_power_failed() {
         durable += run.0;
         opened += run.1;
     }
-    // Neither too early nor too late.
+    // Check that the power cuts left enough progress for the test to be meaningful.
     assert!(
         durable > SEEDS * 50,
         "only {durable} entries became durable"

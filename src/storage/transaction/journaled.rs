@@ -1,5 +1,5 @@
-//! Writing without a transaction of the store: the journal makes entries durable, and what they did waits in memory until
-//! the next transaction takes it.
+//! Writes that need no store transaction. The write-ahead log (journal) makes entries durable, and their effects wait
+//! in the write buffer for the next transaction.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Meta, Write};
@@ -14,12 +14,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Makes entries and the hard state durable once the disk's barrier has been awaited, as a [`Durability::Journaled`]
-    /// transaction does, but leaves them to the next transaction to store. Until then [`Storage::entries`] does not know
-    /// them. `None`, and nothing is done, where it takes a transaction: the journal is full, or too much waits already.
+    /// Appends `entries` and the hard state to the journal, and buffers them for the next transaction. As with a
+    /// [`Durability::Journaled`] transaction, they are durable after the disk's next barrier, but [`Storage::entries`]
+    /// does not see them until they are stored.
+    ///
+    /// Returns the commit number. Returns `None` and does nothing if the journal or the write buffer is full, in which
+    /// case the caller must use a transaction.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails: whether they are journaled is then unknown.
+    /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
     pub(crate) fn journal(
         &self,
         entries: &[Entry],
@@ -46,7 +49,7 @@ impl Storage {
         Ok(Some(number))
     }
 
-    /// Entries as the journal takes them, and what they refer to beside it, which is durable.
+    /// Encodes `entries` for a journal record. Also returns the blobs that they refer to, which have been synced.
     fn encode(&self, entries: &[Entry]) -> Result<(Vec<Bytes>, Vec<BlobRef>), StorageError> {
         if !go_by_reference(entries) {
             let encoded = entries.iter().map(record::encode_entry);
@@ -60,18 +63,18 @@ impl Storage {
         Ok((encoded, blobs.hold()))
     }
 
-    /// Takes what applying an entry wrote, for readers at once and for the next transaction. To be followed by
-    /// [`Storage::applied`] before that begins.
+    /// Buffers the writes of an applied entry. New readers see them immediately, and the next transaction stores them.
+    /// Call [`Storage::applied`] before that transaction begins.
     pub(crate) fn wrote(&self, writes: &[Write]) {
         let bytes = self.shared.ahead().wrote(writes);
         self.shared.kept.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Takes the index up to which entries have been applied, with all else that is small, and the hard state that lets them be.
-    /// Where much waits, it is stored now: true then.
+    /// Buffers the state machine's metadata, including the applied index, and the hard state whose commit index covers
+    /// it. Flushes the write buffer if it is full, and returns whether it did.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn applied(
         &self,
         meta: Option<Meta>,
@@ -88,15 +91,16 @@ impl Storage {
         Ok(!has_room)
     }
 
-    /// Stores what waits for a transaction.
+    /// Stores the contents of the write buffer in a deferred transaction.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn store_ahead(&self) -> Result<(), StorageError> {
         self.begin(Durability::Deferred)?.commit().map(drop)
     }
 
-    /// For a planted bug: syncs the applied index with the revision of the last transaction, and leaves the writes since then waiting.
+    /// Planted bug: syncs the current applied index with the revision of the last transaction, and leaves the later
+    /// writes in the buffer.
     pub(crate) fn sync_without_writes(&self) -> Result<u64, StorageError> {
         let mut ahead = self.shared.ahead();
         let (writes, state) = (std::mem::take(&mut ahead.writes), ahead.state);
@@ -111,10 +115,10 @@ impl Storage {
         Ok(number)
     }
 
-    /// Values as of now.
+    /// Returns a reader of the current values, including buffered ones.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn reader(&self) -> Result<Reader, StorageError> {
         let mut ahead = self.shared.ahead();
         let stored = match &ahead.stored {

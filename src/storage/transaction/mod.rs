@@ -1,4 +1,4 @@
-//! The one write transaction: what belongs together becomes durable together.
+//! The write transaction, which makes related changes durable atomically.
 
 mod journaled;
 mod replay;
@@ -26,57 +26,58 @@ use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Whether a commit waits for the disk.
+/// The durability of a store transaction's commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// The store is synced; survives a crash once the disk's barrier has been awaited.
+    /// The store is synced. The commit is durable after the disk's next barrier.
     Synced,
-    /// New entries and the hard state are synced in the journal, and survive a crash once the disk's barrier has been
-    /// awaited; all else is as if deferred. Where the journal is full, the store is synced instead.
+    /// New entries and the hard state are synced to the write-ahead log (journal) and are durable after the disk's next
+    /// barrier. All other changes are deferred. If the journal is full, the store is synced instead.
     Journaled,
-    /// Visible at once, durable with the next synced commit: for what can be had again from the log.
+    /// The commit is visible immediately and becomes durable with the next synced commit. Use it for data that can be
+    /// rebuilt from the log.
     Deferred,
 }
 
-/// An open write transaction. Dropping it undoes everything.
+/// An open write transaction of the store. Dropping it rolls it back.
 pub(crate) struct Transaction {
     inner: Guarded<WriteTransaction>,
     durability: Durability,
-    /// What goes into the journal, if anything does.
+    /// The journal record being built, used only with `Durability::Journaled`.
     record: RefCell<pb::JournalRecord>,
-    /// As in [`Shared`], with what this transaction does.
+    /// Total size in bytes of all key versions, including the changes of this transaction.
     kept: Cell<u64>,
-    /// What it writes beside the store.
+    /// The changes that this transaction makes to the blob file.
     blobs: RefCell<BlobChange>,
-    /// Up to where entries have been applied, if it says so.
+    /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
     shared: Shared,
     health: Health,
 }
 
-/// What all transactions of a store share.
+/// State shared by all write transactions of a store.
 #[derive(Clone)]
 pub(super) struct Shared {
-    /// Number of the newest transaction.
+    /// Number of the latest transaction.
     pub(super) newest: Arc<AtomicU64>,
-    /// Bytes of all versions of keys.
+    /// Total size in bytes of all key versions.
     pub(super) kept: Arc<AtomicU64>,
-    /// Locked by whoever writes, who is one at a time.
+    /// The journal, locked only by the single writer.
     pub(super) journal: Arc<Mutex<Journal>>,
-    /// What waits for the next transaction.
+    /// Entries and writes that wait for the next transaction.
     pub(super) ahead: Arc<Mutex<Ahead>>,
-    /// Large values.
+    /// The blob file, which holds large values.
     pub(super) blobs: Blobs,
 }
 
 impl Shared {
-    /// Whether a start would have much to do if the store were not synced soon.
+    /// Returns whether the store should be synced to bound the replay work at the next start.
     pub(super) fn is_sync_due(&self) -> bool {
         self.journal().is_full() || self.blobs.are_many()
     }
 
     pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
-        // After a panic the store is given up, and nothing is written any more.
+        // After a panic the store is poisoned and nothing more is written, so a poisoned lock is harmless.
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -102,7 +103,7 @@ impl Transaction {
             Durability::Synced => redb::Durability::Immediate,
             Durability::Journaled | Durability::Deferred => redb::Durability::None,
         })?;
-        // What waits is counted again when it is stored.
+        // Subtract the buffered versions, because they are counted again when they are stored.
         let waits = shared.ahead().counted;
         let kept = Cell::new(shared.kept.load(Ordering::Relaxed) - waits);
         let transaction = Transaction {
@@ -119,9 +120,9 @@ impl Transaction {
         Ok(transaction)
     }
 
-    /// Stores what has been waiting for a transaction.
+    /// Stores the contents of the write buffer in this transaction.
     fn catch_up(&self) -> Result<(), StorageError> {
-        // Of that, what must be in the journal is.
+        // Skip the journal, because it already holds the buffered entries.
         let mut tables = Tables {
             record: None,
             ..self.tables()
@@ -129,7 +130,7 @@ impl Transaction {
         tables.put_ahead(&self.shared.ahead())
     }
 
-    /// The tables, to be dropped before [`Transaction::commit`].
+    /// Returns access to the tables. Drop it before calling [`Transaction::commit`].
     pub(crate) fn tables(&self) -> Tables<'_> {
         Tables {
             transaction: &self.inner,
@@ -144,10 +145,11 @@ impl Transaction {
         }
     }
 
-    /// Makes everything visible, and durable as asked for. Blocks on the disk. Gives the transaction's number.
+    /// Commits with the requested durability and returns the transaction number. Blocks on disk I/O.
     ///
     /// # Errors
-    /// [`StorageError::Failed`]: whether the transaction took effect is then unknown until the store is opened again.
+    /// Returns [`StorageError::Failed`] on a disk error. Whether the transaction took effect is then unknown until the
+    /// store is reopened.
     pub(crate) fn commit(self) -> Result<u64, StorageError> {
         let number = self.shared.newest.load(Ordering::Relaxed) + 1;
         let mut tables = self.tables();
@@ -177,7 +179,7 @@ impl Transaction {
         } = self;
         let mut blobs = blobs.into_inner();
         let is_synced = durability == Durability::Synced;
-        // First, so that neither store nor journal ever refers to what is not there.
+        // Write the blobs first, so that neither the store nor the journal ever refers to missing data.
         let written = blobs.write_out(durability != Durability::Deferred);
         written.map_err(redb::Error::Io)?;
         if durability == Durability::Journaled {
@@ -204,11 +206,11 @@ impl Transaction {
 
 pub(super) type Bytewise<'t, K> = Guarded<Table<'t, K, &'static [u8]>>;
 
-/// The tables of an open transaction. The busy ones stay open, since opening one costs a look-up.
+/// The tables of an open write transaction. The frequently used ones stay open, because opening a table costs a lookup.
 pub(crate) struct Tables<'t> {
     pub(super) transaction: &'t WriteTransaction,
     record: Option<&'t RefCell<pb::JournalRecord>>,
-    /// Bytes of all versions of keys.
+    /// Total size in bytes of all key versions.
     pub(super) kept: &'t Cell<u64>,
     pub(super) blobs: &'t RefCell<BlobChange>,
     applied: &'t Cell<Option<u64>>,
@@ -219,7 +221,7 @@ pub(crate) struct Tables<'t> {
 }
 
 impl<'t> Tables<'t> {
-    /// Marks a new store.
+    /// Initialises a new store with its owner, its founding members and empty tables.
     pub(super) fn create(&mut self, identity: &Identity<'_>) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
@@ -231,7 +233,7 @@ impl<'t> Tables<'t> {
             version: identity.version,
             ..Meta::default()
         })?;
-        // A table exists once it has been opened for writing; readers rely on that.
+        // Opening a table for writing creates it, and readers rely on these tables existing.
         self.health.guard(|| {
             opened(&mut self.log, LOG, self.transaction)?;
             opened(&mut self.kv, KV, self.transaction)?;
@@ -248,7 +250,7 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Says how the store is written, and by which version.
+    /// Stores the format version and the version of this server.
     pub(super) fn put_format(&mut self) -> Result<(), StorageError> {
         self.put_meta_row(FORMAT_KEY, &FORMAT.to_be_bytes())?;
         let version = Version::CURRENT.number();
@@ -265,15 +267,16 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Stores what is small of the state.
+    /// Stores the state machine's metadata, including the applied index.
     pub(crate) fn put_state(&mut self, meta: &Meta) -> Result<(), StorageError> {
         self.applied.set(Some(meta.applied_index));
         self.put_meta_row(STATE_KEY, &record::encode_meta(meta))
     }
 
-    /// Appends `entries` to a log that ends at `last_index`. Where they overlap, the old entries belong to a term that
-    /// lost: everything from the first new index on goes. Gives the first index that was left over behind the new entries
-    /// and removed, if any was; the last one is `last_index`.
+    /// Appends `entries` to a log that ends at `last_index`. If they overlap the log, they replace the conflicting
+    /// entries from their first index on.
+    ///
+    /// If stale entries after the new ones were removed, returns the first such index. The last one is `last_index`.
     pub(crate) fn append(
         &mut self,
         entries: &[Entry],
@@ -314,9 +317,9 @@ impl<'t> Tables<'t> {
         })
     }
 
-    /// Stores what has been waiting for a transaction.
+    /// Stores the contents of the write buffer.
     fn put_ahead(&mut self, ahead: &Ahead) -> Result<(), StorageError> {
-        // Rows refer to it instead.
+        // Release the journal's blob references, because the log rows take their own.
         let held = ahead.held.iter();
         held.for_each(|blob| self.blobs.borrow_mut().free(*blob));
         if let Some(first) = ahead.entries.first() {
@@ -329,12 +332,12 @@ impl<'t> Tables<'t> {
         ahead.state.iter().try_for_each(|meta| self.put_state(meta))
     }
 
-    /// Stores what applying an entry wrote, in order.
+    /// Stores the writes of applied entries, in order.
     pub(crate) fn put_writes(&mut self, writes: &[Write]) -> Result<(), StorageError> {
         self.put_versions(writes)?;
         for write in writes {
             match write {
-                Write::Kv(..) => {} // Stored already.
+                Write::Kv(..) => {} // Already stored by `put_versions`.
                 Write::KvGone(at) => {
                     self.health.guard(|| {
                         let table = opened(&mut self.kv, KV, self.transaction)?;
@@ -373,7 +376,7 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Stores the versions of keys among `writes`.
+    /// Stores the key versions in `writes`.
     fn put_versions(&mut self, writes: &[Write]) -> Result<(), StorageError> {
         let is_version = |write: &Write| matches!(write, Write::Kv(..));
         if !writes.iter().any(is_version) {
@@ -428,7 +431,7 @@ impl<'t> Tables<'t> {
     }
 }
 
-/// Frees what the removed row of a log entry referred to. That of a damaged row stays taken until the next start.
+/// Releases the blob of a removed log row. If the row is damaged, its blob stays allocated until the next start.
 pub(super) fn let_go_of_entry(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
     let row = unseal(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {
@@ -436,7 +439,7 @@ pub(super) fn let_go_of_entry(blobs: &RefCell<BlobChange>, index: u64, row: &[u8
     }
 }
 
-/// Likewise for a version of a key, which counts among those that are `kept` no more.
+/// Releases the blob of a removed key version, and subtracts the version's size from `kept`.
 pub(super) fn let_go_of_version(
     blobs: &RefCell<BlobChange>,
     kept: &Cell<u64>,
@@ -454,7 +457,7 @@ pub(super) fn let_go_of_version(
     }
 }
 
-/// `table`, opened unless it is already.
+/// Returns the table cached in `table`, opening it first if necessary.
 pub(super) fn opened<'a, 't, K: RowKey>(
     table: &'a mut Option<Bytewise<'t, K>>,
     definition: SealedTable<K>,

@@ -1,4 +1,4 @@
-//! What the store had lost when it was opened, put back from the journal.
+//! Replays the write-ahead log (journal) at startup, to recover what the store has lost.
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::blobs::split;
@@ -9,12 +9,14 @@ use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Puts `records` into the store, in one synced transaction. Without any, too, one is made: each start begins a generation
-    /// of the journal, so that no older copy of the store can be taken for the one that a journal goes on with. `has_witness` says
-    /// whether the store knows its large values by one of them.
+    /// Applies `records` to the store in one synced transaction. `has_witness` is whether the store has a valid witness
+    /// blob.
+    ///
+    /// The transaction is made even if there are no records. Each start thus begins a new journal generation, so that
+    /// an older copy of the store cannot be mistaken for the one that the journal continues.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for records that do not follow on what the store holds.
+    /// Returns [`StorageError::Corrupt`] if the records do not continue the store's log.
     pub(in crate::storage) fn replay(
         &self,
         records: &[pb::JournalRecord],
@@ -23,10 +25,10 @@ impl Storage {
         let mut last_index = load::last_index(&self.opened().database)?;
         let transaction = self.begin(Durability::Synced)?;
         let mut tables = transaction.tables();
-        // The store may be one of an earlier version.
+        // The store may have been written by an older server version.
         tables.put_format()?;
         if !has_witness {
-            // One that an earlier version has left there may be gone from the file.
+            // Clear any witness left by an older server version, because its blob may no longer be in the file.
             tables.put_meta_row(BLOBS_KEY, &[])?;
         }
         for record in records {
@@ -34,14 +36,14 @@ impl Storage {
         }
         drop(tables);
         if let Some(last) = records.last() {
-            // The counter of commits may know of it, so the store must not go back behind it.
+            // The commit counter may have recorded this number, so the store's number must not fall below it.
             self.shared.newest.store(last.commit, Ordering::Relaxed);
         }
         transaction.commit()?;
         Ok(())
     }
 
-    /// Does what the transaction of `record` did to a log that ends at `last_index`. Gives the new end.
+    /// Replays one record onto a log that ends at `last_index`. Returns the new last index.
     fn replay_one(
         &self,
         record: &pb::JournalRecord,
@@ -64,7 +66,7 @@ impl Storage {
         Ok(last.index)
     }
 
-    /// The entry that the journal holds, or refers to.
+    /// Decodes an entry of a journal record, reading its data from the blob file if necessary.
     fn journaled(&self, entry: &Bytes) -> Result<Entry, StorageError> {
         let (Some(blob), rest) = split(entry)? else {
             return record::decode_journaled_entry(entry);

@@ -1,4 +1,5 @@
-//! Which version a log entry needs: the newest one that anything in it came with.
+//! Computes the minimum cluster version that a log entry requires: the newest version that introduced any of its fields
+//! or enum values.
 
 mod table;
 
@@ -12,17 +13,17 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use table::SAYINGS;
 
-/// What the table says of one field or value.
+/// The version table's entry for one protobuf field or enum value.
 #[derive(Clone, Copy)]
 struct Saying {
     since: Version,
-    /// Message or enumeration that it holds, if that is looked into.
+    /// Name of the field's message or enum type, if its contents must be inspected too.
     holds: Option<&'static str>,
 }
 
-/// The version from which on every member understands an entry that [`super::entry::encode`] made.
+/// Returns the minimum cluster version that can decode an entry produced by [`super::entry::encode`].
 pub(crate) fn needed(entry: &Bytes) -> Version {
-    // The first byte is the format of them all.
+    // Skip the first byte, which is the entry format version.
     in_message("InternalRaftRequest", entry.get(1..).unwrap_or_default())
 }
 
@@ -55,7 +56,8 @@ fn in_message(message: &str, mut rest: &[u8]) -> Version {
     needed
 }
 
-/// What the table says of a field's or value's number. What it does not name came from a client, and every version takes it as it is.
+/// Looks up a field or enum value by its number. A number that is not in the table came from a client, and every
+/// version accepts it unchanged.
 fn saying(holder: &str, number: u64) -> Option<Saying> {
     static READ: LazyLock<BTreeMap<(&str, u64), Saying>> = LazyLock::new(|| {
         let rows = SAYINGS.iter();
@@ -65,7 +67,7 @@ fn saying(holder: &str, number: u64) -> Option<Saying> {
     READ.get(&(holder, number)).copied()
 }
 
-/// A row of the table.
+/// Parses one row of the version table.
 fn read(
     since: Version,
     holder: &'static str,

@@ -1,8 +1,9 @@
-//! What log entries can say, and which version of a cluster first understands it: the one place that decides what waits for a
-//! cluster's version. Whatever a message in `proto/` gets that an entry can hold needs a place here; a test compares the two.
+//! The cluster version that introduced each protobuf field and enum value of a log entry. This table alone decides
+//! which entries must wait for the cluster version. Every addition to a message in `proto/` that an entry can contain
+//! needs an item here, which a test enforces.
 //!
-//! A row names a version, a message or an enumeration, and of that what the version brought: `name=number`, with `:TYPE` behind what
-//! is looked into.
+//! A row has a version, a message or enum name, and the items that the version added. An item is `name=number`,
+//! followed by `:TYPE` if the field's contents must be inspected too.
 
 use crate::state::Version;
 

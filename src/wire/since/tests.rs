@@ -1,4 +1,4 @@
-//! The table has everything that an entry can say.
+//! Tests that the version table covers every field that a log entry can contain.
 
 use super::needed;
 use super::table::SAYINGS;
@@ -7,7 +7,8 @@ use crate::state::{Caller, Command, Op, Put, Txn, TxnOp, Version};
 use crate::wire::entry::encode;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Every message and enumeration of the files that entries are made of, with what each holds, as the table writes it.
+/// Parses the `.proto` files of log entries. Returns the fields or values of every message and enum, in the notation of
+/// the version table.
 fn protos() -> BTreeMap<String, BTreeSet<String>> {
     let files = [
         include_str!("../../../proto/internal.proto"),
@@ -16,7 +17,7 @@ fn protos() -> BTreeMap<String, BTreeSet<String>> {
     ];
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let lines = files.iter().flat_map(|file| file.lines());
-    // Blocks that are open; a field belongs to the innermost that is no `oneof`.
+    // Stack of open blocks. A field belongs to the innermost block that is not a `oneof`.
     let mut open: Vec<(&str, &str)> = Vec::new();
     for line in lines {
         let line = line.split("//").next().unwrap_or_default().trim();
@@ -50,7 +51,7 @@ fn protos() -> BTreeMap<String, BTreeSet<String>> {
             _ => {}
         }
     }
-    // What is no message and no enumeration is not looked into.
+    // Drop the type suffix of fields that are neither messages nor enums.
     let names: BTreeSet<String> = found.keys().cloned().collect();
     for said in found.values_mut() {
         let known = |said: &String| match said.split_once(':') {

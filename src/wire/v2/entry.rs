@@ -1,4 +1,4 @@
-//! Log entries about the v2 API. Passwords come here as hashes.
+//! Protobuf conversions for v2 commands in log entries. Passwords are already hashed at this point.
 
 use super::row::{names_from_pb, names_to_pb, role_from_pb, role_to_pb};
 use crate::pb::gatehousepb as pb;
@@ -36,7 +36,7 @@ pub(in crate::wire) fn command_to_pb(command: &Command) -> pb::InternalV2Request
     }
 }
 
-/// The command, unless this version does not understand it.
+/// Converts a v2 command from protobuf. Returns `None` if it is invalid or unknown to this version.
 pub(in crate::wire) fn command_from_pb(request: pb::InternalV2Request) -> Option<Command> {
     let caller = match request.caller {
         None => Caller::Guest,
@@ -132,7 +132,7 @@ fn change_to_pb(change: &AuthChange) -> PbOp {
 
 fn user_change_from_pb(change: pb::V2PutUser) -> UserChange {
     let names = |names: Vec<String>| -> Vec<RoleName> { names.into_iter().map(RoleName).collect() };
-    // Entries that do not say whether they name roles do if there are any.
+    // An entry without the `names_roles` flag counts as naming roles if its list is not empty.
     let names_roles = change.names_roles || !change.roles.is_empty();
     UserChange {
         name: UserName(change.name),
@@ -165,7 +165,7 @@ fn auth_write_to_pb(write: &AuthWrite) -> pb::V2AuthWrite {
                 put: put as i32,
                 user_record: user.map(|user| pb::V2User {
                     password_hash: user.password.0.clone(),
-                    password_index: 0, // Known where it is applied.
+                    password_index: 0, // Assigned when the entry is applied.
                     roles: user.roles.as_deref().map(names_to_pb),
                 }),
                 role_record: None,

@@ -1,4 +1,4 @@
-//! What the v2 API keeps and what is asked of it, as protobuf: rows of the store, and log entries.
+//! Protobuf conversions for the v2 API: rows of the store and log entries.
 
 pub(super) mod entry;
 mod row;

@@ -1,4 +1,5 @@
-//! Rows of the store's table `v2`. The first byte of a key says what the row is about, the others which.
+//! Encoding of the rows of the store's `v2` table. The first byte of a key is the row type, and the rest identifies the
+//! row.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::v2::{Action, Content, Event, Meta, Node, Path, Role, Row, User};
@@ -6,7 +7,7 @@ use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
 use prost::Message as _;
 
-/// The row's key and value; without a value, the row is gone.
+/// Encodes a v2 row as a key and a value. The value is `None` if the row is deleted.
 pub(crate) fn row_to_bytes(row: &Row) -> (Vec<u8>, Option<Vec<u8>>) {
     let key = |kind: u8, name: &[u8]| [&[kind], name].concat();
     match row {
@@ -32,7 +33,7 @@ pub(crate) fn row_to_bytes(row: &Row) -> (Vec<u8>, Option<Vec<u8>>) {
     }
 }
 
-/// The row, unless it is none.
+/// Decodes a stored v2 row. Returns `None` if the key or value is malformed.
 pub(crate) fn row_from_bytes(key: &[u8], value: &[u8]) -> Option<Row> {
     let (kind, name) = key.split_first()?;
     let text = || std::str::from_utf8(name).ok();

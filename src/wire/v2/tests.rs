@@ -1,4 +1,4 @@
-//! Whatever the state machine can say of the v2 API survives the way into the log and the store, and back.
+//! Tests that v2 commands and rows round-trip through their protobuf encodings.
 
 use super::entry::{command_from_pb, command_to_pb};
 use super::{row_from_bytes, row_to_bytes};
@@ -204,7 +204,7 @@ proptest! {
 
     #[test]
     fn what_is_no_row_is_none(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
-        // It may be one by chance; what matters is that there is an answer.
+        // Random bytes may form a valid row, so this checks only that decoding does not panic.
         let _ = row_from_bytes(&key, &value);
     }
 }

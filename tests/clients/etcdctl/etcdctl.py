@@ -17,7 +17,7 @@ class Etcdctl:
 
     def command(self, *words: str) -> list[str]:
         user = [f"--user={self.user}:{self.user}pw"] if self.user else []
-        # On a busy machine a login may take longer than the two seconds that a client waits.
+        # On a busy machine a login may take longer than the client's default timeout of two seconds.
         patience = ["--dial-timeout=30s", "--command-timeout=30s"]
         return [self.program, f"--endpoints={self.endpoints}", *patience, *user, *words]
 

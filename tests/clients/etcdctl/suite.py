@@ -37,11 +37,12 @@ def give_up(*_):
 
 def setUpModule():
     global CHECKS
-    # Again and again, since each test may wait. What it has started is then ended as after any failure.
+    # The alarm repeats, because every remaining test may hang too. A test that times out stops its processes as after
+    # any other failure.
     signal.signal(signal.SIGALRM, give_up)
     signal.setitimer(signal.ITIMER_REAL, 240, 10)
     guard()
-    # They take a minute, in which the other commands are tried.
+    # The `check perf` commands take a minute, so they run in the background during the other tests.
     asked = [Etcdctl(PROGRAMS[0], OPEN), Etcdctl(PROGRAMS[1], GUARDED, "root")]
     CHECKS = [ctl.start("check", "perf", "--load=s") for ctl in asked]
     for check in CHECKS:
@@ -59,7 +60,7 @@ def with_each(*users):
                 for ctl in everybody:
                     with self.subTest(str(ctl)):
                         test(self, ctl)
-                    # The next one must find no lock of this one.
+                    # Release the locks of this subtest before the next one starts.
                     self.doCleanups()
 
         return run
@@ -97,11 +98,12 @@ class Commands(unittest.TestCase):
     def test_health(self, ctl):
         words = ["endpoint", "health", "--cluster"]
         if ctl.user and ctl.program == PROGRAMS[0] and not IS_ETCD:
-            # This release asks for the members without its user, which servers have refused since CVE-2026-33413.
+            # This release lists the members without sending its credentials, which servers reject since CVE-2026-33413.
             self.assertIn("etcdserver: user name is empty", ctl.run(*words).stderr)
             words.remove("--cluster")
         answer = ctl.run(*words)
-        # Some releases tell this on standard error, where the client also logs, as objects, that alice may not read `health`.
+        # Some releases print the result to standard error. The client also logs JSON objects there, which report that
+        # alice cannot read the key `health`.
         told = sorted(line for line in (answer.stdout + answer.stderr).splitlines() if not line.startswith("{"))
         expected = [f"{url} is healthy: successfully committed proposal" for url in sorted(ctl.endpoints.split(","))]
         self.assertEqual((answer.returncode, [line.split(": took")[0] for line in told]), (0, expected))
@@ -160,7 +162,7 @@ class Commands(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             path = f"{folder}/backup.db"
             self.assertIn(f"Snapshot saved at {path}\n", ctl.at_one_member().says("snapshot", "save", path))
-            # Releases from 3.6 on have no command for this.
+            # etcdctl 3.6 and later have no `snapshot status`, so use the oldest release.
             found = json.loads(Etcdctl(PROGRAMS[0], "").says("snapshot", "status", path, "--write-out=json"))
         self.assertGreater(min(found["revision"], found["totalKey"]), 1)
 

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Values that one request takes, in an answer and in events that are larger than any request may be.
+// Values that each fit in a request can be read in a response, and in watch events, larger than the request size limit.
 func TestLargeValues(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	const keys, size = 8, 1 << 20
@@ -21,7 +21,7 @@ func TestLargeValues(t *testing.T) {
 		_, err := client.Put(ctx, fmt.Sprintf("app/large/%d", number), value)
 		must(t, "put", err)
 	}
-	// The client itself refuses two of them in one request.
+	// Exceed the server's limit with less than two full values, because the client itself rejects a request of that size.
 	if _, err := client.Put(ctx, "app/large/too", value+value[size/4:]); !errors.Is(err, rpctypes.ErrRequestTooLarge) {
 		t.Fatalf("put of too much: got %v, want %v", err, rpctypes.ErrRequestTooLarge)
 	}

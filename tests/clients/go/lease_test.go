@@ -22,7 +22,7 @@ func TestLeaseEndsWithItsKeys(t *testing.T) {
 	}
 }
 
-// A lease that is kept alive outlives each member, and more than its own time.
+// A lease that is kept alive survives a restart of each member and outlives its TTL.
 func TestLeaseKeptAliveThroughRestarts(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	lease, err := client.Grant(ctx, 5)
@@ -33,7 +33,7 @@ func TestLeaseKeptAliveThroughRestarts(t *testing.T) {
 	must(t, "keep alive", err)
 	for _, name := range members.Names {
 		must(t, "restart", members.Restart(name))
-		// The client asks every third of the time to live. What was answered before is of no interest.
+		// The client sends a keep-alive every third of the TTL. Drain the buffered responses and wait for one more.
 		for range len(answers) + 1 {
 			answer, open := <-answers
 			if !open || answer.TTL != 5 {

@@ -20,7 +20,7 @@ func session(t *testing.T, client *clientv3.Client, options ...concurrency.Sessi
 	return session
 }
 
-// Everybody reads a number and writes it back larger by one. Without the lock, some of that would be lost.
+// Each worker reads a counter and writes it back incremented. Without the lock, some increments would be lost.
 func TestMutexExcludes(t *testing.T) {
 	ctx := patient(t)
 	const workers, rounds = 4, 10
@@ -45,7 +45,7 @@ func TestMutexExcludes(t *testing.T) {
 		}
 		return errors.Join(err, mutex.Unlock(ctx))
 	}
-	// One member for all, since reads of what a member has may be late on another one.
+	// All workers use the same member, because a serializable read on another member could be stale.
 	var group sync.WaitGroup
 	for range workers {
 		client := as(t, "writer", members.Endpoints[0])
@@ -73,7 +73,7 @@ func TestMutexPassesOn(t *testing.T) {
 	if err := waiting.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
 		t.Fatalf("try a lock that is held: got %v, want %v", err, concurrency.ErrLocked)
 	}
-	// A holder that renews its lease no more, as if it had crashed.
+	// Stop renewing the holder's lease, as if the holder had crashed.
 	gone.Orphan()
 	must(t, "lock after the holder is gone", waiting.Lock(ctx))
 	must(t, "unlock", waiting.Unlock(ctx))
@@ -105,7 +105,7 @@ func TestElection(t *testing.T) {
 	}
 	leads("first")
 
-	// Nobody else leads before the first one resigns.
+	// The second candidate must not be elected before the first one resigns.
 	short, cancel := context.WithCancel(ctx)
 	elected := make(chan error, 1)
 	go func() { elected <- second.Campaign(short, "second") }()

@@ -1,4 +1,4 @@
-// Package clients tests the server with etcd's official Go client, as its users call it.
+// Package clients tests the server through the public API of etcd's official Go client.
 package clients
 
 import (
@@ -14,10 +14,11 @@ import (
 	"gatehouse.test/clients/cluster"
 )
 
-// How long a token lives that nobody uses: short, so that clients which idle have to log in again.
+// tokenTTL is the time after which an unused token expires. It is short so that idle clients have to log in again.
 const tokenTTL = 3 * time.Second
 
-// All tests use one cluster with auth on: `writer` may do all under `app/`, `stranger` all under `other/`, and neither anything else.
+// members is the cluster that all tests share, with auth enabled. The user `writer` can read and write only keys under
+// `app/`, and the user `stranger` only keys under `other/`.
 var members *cluster.Cluster
 
 func TestMain(m *testing.M) {
@@ -28,7 +29,8 @@ func TestMain(m *testing.M) {
 		fmt.Sprintf("--auth-token-ttl=%d", int(tokenTTL.Seconds())), "--bcrypt-cost=4"))
 }
 
-// as is a client of that user, which knows all members, or only those given.
+// as returns a client logged in as user. The client connects to the given endpoints, or to all members if none are
+// given.
 func as(t *testing.T, user string, endpoints ...string) *clientv3.Client {
 	t.Helper()
 	config := members.Config(user)
@@ -41,7 +43,7 @@ func as(t *testing.T, user string, endpoints ...string) *clientv3.Client {
 	return client
 }
 
-// patient is a context for all that a test asks for.
+// patient returns a context with the timeout for a whole test.
 func patient(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), cluster.Patience)
 	t.Cleanup(cancel)

@@ -17,7 +17,7 @@ import (
 
 const service = "app/naming/service"
 
-// serve starts a gRPC server of some service, here that for health, and tells its address.
+// serve starts a gRPC server with the health service, as an example service, and returns its address.
 func serve(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,7 +29,7 @@ func serve(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// answering tells who answers the next call of the service.
+// answering calls the service once and returns the address of the server that responded.
 func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) string {
 	t.Helper()
 	var from peer.Peer
@@ -39,7 +39,7 @@ func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) s
 	return from.Addr.String()
 }
 
-// Servers enter themselves under the service's name, and its callers find them there, as they come and go.
+// Servers register under the name of a service, and the resolver tracks them as they are added and removed.
 func TestResolver(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	registry, err := endpoints.NewManager(client, service)
@@ -66,7 +66,7 @@ func TestResolver(t *testing.T) {
 	must(t, "list", err)
 	expect(t, "endpoints", listed, endpoints.Key2EndpointMap{service + "/first": {Addr: first}, service + "/second": {Addr: second}})
 
-	// The calls go round, so two answers of one server in a row come when the other one is out.
+	// Calls are balanced round-robin, so two consecutive responses from one server show that the other was removed.
 	_, err = client.Revoke(ctx, lease.ID)
 	must(t, "revoke", err)
 	for answering(ctx, t, connection) != second || answering(ctx, t, connection) != second {

@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// create writes a key that is not there yet, again and again until a member says that it is: an answer that got lost with its member
-// says nothing about the write.
+// create writes key if it does not exist, and retries until a member confirms the transaction. If a member dies before
+// it responds, the outcome of the write is unknown.
 func create(ctx context.Context, client *clientv3.Client, key string) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -29,13 +29,13 @@ func create(ctx context.Context, client *clientv3.Client, key string) error {
 	}
 }
 
-// withoutLeader are the refusals of a login while the members look for a leader.
+// withoutLeader lists the errors that a login can return during a leader election.
 var withoutLeader = []error{
 	rpctypes.ErrLeaderChanged, rpctypes.ErrNoLeader, rpctypes.ErrTimeout, rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrTimeoutDueToConnectionLost,
 }
 
-// follow gives the keys that are written under a prefix from a revision on. The client logs in again for each new stream, and ends the
-// watch where that is refused. Whoever needs all events then goes on after the last one.
+// follow yields the keys written under prefix, starting at revision. The client logs in again for each new stream and
+// closes the watch if that login fails, so follow then resumes after the last event that it received.
 func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix string, revision int64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for ctx.Err() == nil {
@@ -56,13 +56,14 @@ func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix s
 	}
 }
 
-// Every member is killed and started again while keys are written. A watch sees each of them once and in order, wherever it is served.
+// Each member is killed and restarted while keys are written. The watch must deliver every key exactly once and in
+// order, on any member that serves it.
 func TestWatchThroughRestarts(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	before, err := client.Get(ctx, "app/restarts/")
 	must(t, "get", err)
 
-	// The last key that is written tells the watcher that it has seen all.
+	// The name of the last key ends in "true", which signals the watcher to stop.
 	restarted, written := make(chan struct{}), make(chan error, 1)
 	go func() {
 		defer close(restarted)
@@ -99,7 +100,8 @@ func TestWatchThroughRestarts(t *testing.T) {
 	must(t, "write", <-written)
 }
 
-// Of three members one is left. A client that asked for a leader is told that there is none; another one waits until there is.
+// With only one of three members running, a call made with WithRequireLeader fails with ErrNoLeader. A watch without
+// that option stays open until there is a leader again.
 func TestRequireLeader(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
 	restart := func() {

@@ -15,7 +15,7 @@ import (
 	"gatehouse.test/clients/cluster"
 )
 
-// post makes a call of the server's own services for locks and elections, which the Go client does without.
+// post calls the server's Lock or Election service over HTTP. The Go client does not use these services.
 func post(ctx context.Context, token, path string, request map[string]any, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -37,7 +37,7 @@ func post(ctx context.Context, token, path string, request map[string]any, answe
 	return json.NewDecoder(answered.Body).Decode(answer)
 }
 
-// waitForQueue waits until so many stand in the queue for a lock or an election.
+// waitForQueue waits until the queue of a lock or an election has the given length.
 func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, name string, length int64) {
 	t.Helper()
 	for {
@@ -49,7 +49,7 @@ func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, na
 	}
 }
 
-// Who locks through the service and who locks with the Go client exclude each other.
+// A lock taken through the Lock service and a lock taken with the Go client's Mutex exclude each other.
 func TestLockServiceBesideMutex(t *testing.T) {
 	const name = "app/services/lock"
 	ctx, client := patient(t), as(t, "writer")
@@ -82,7 +82,7 @@ func TestLockServiceBesideMutex(t *testing.T) {
 	must(t, "lock", mutex.Lock(ctx))
 }
 
-// An election that the service leads is the same one to the Go client.
+// Candidates that use the Election service and candidates that use the Go client take part in the same election.
 func TestElectionServiceBesideElection(t *testing.T) {
 	const name = "app/services/election"
 	ctx, client := patient(t), as(t, "writer")

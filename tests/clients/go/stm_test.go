@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// Money goes around between a few accounts, in many transfers at a time. The sum stays, whoever looks.
+// Concurrent transfers between a few accounts must preserve the total balance.
 func TestSoftwareTransactionalMemory(t *testing.T) {
 	const accounts, each, workers, transfers = 4, 100, 4, 25
 	account := func(number int) string { return fmt.Sprintf("app/stm/%d", number%accounts) }
@@ -19,7 +19,8 @@ func TestSoftwareTransactionalMemory(t *testing.T) {
 		"serializable": concurrency.Serializable,
 	} {
 		t.Run(name, func(t *testing.T) {
-			// One member for all: what follows the first read is read from what the member has, which may be late elsewhere.
+			// All workers use the same member. Every read after the first in a transaction is serializable, and could be stale
+			// on another member.
 			ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
 			for number := range accounts {
 				_, err := client.Put(ctx, account(number), strconv.Itoa(each))

@@ -31,7 +31,7 @@ func TestComparisons(t *testing.T) {
 		{clientv3.Compare(clientv3.LeaseValue("app/txn/key"), "=", lease.ID), true},
 		{clientv3.Compare(clientv3.Version("app/txn/"), ">", 0).WithPrefix(), true},
 	} {
-		// With something to read, because a transaction that asks for nothing may be answered by a member that is late.
+		// Both branches contain a read, because a transaction without operations may be served by a lagging member.
 		answer, err := client.Txn(ctx).If(each.comparison).Then(read).Else(read).Commit()
 		must(t, "transaction", err)
 		if answer.Succeeded != each.holds {
@@ -47,7 +47,7 @@ func TestBranchesOfTransactions(t *testing.T) {
 		answer, err := client.Txn(ctx).
 			If(clientv3.Compare(clientv3.Value(key), "=", from)).
 			Then(clientv3.OpPut(key, to), clientv3.OpTxn(
-				// All comparisons are made before anything is written.
+				// All comparisons, including nested ones, are evaluated before any write.
 				[]clientv3.Cmp{clientv3.Compare(clientv3.Value(key), "=", from)},
 				[]clientv3.Op{clientv3.OpGet(key)},
 				[]clientv3.Op{clientv3.OpDelete("app/txn/other")},

@@ -91,8 +91,8 @@ func TestChangedPassword(t *testing.T) {
 	}
 }
 
-// The client logs in again by itself when its token has ended. That the token has ended can only be waited for: to ask with it would
-// keep it alive.
+// The client logs in again automatically after its token expires. The test has to sleep rather than poll for the
+// expiry, because using the token would keep it alive.
 func TestIdleClient(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	watch := client.Watch(ctx, "app/idle", clientv3.WithCreatedNotify())

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// next is the next answer of a watch; a watch that ends or fails here fails the test.
+// next returns the next response of a watch. It fails the test if the watch is closed or reports an error.
 func next(t *testing.T, watch clientv3.WatchChan) clientv3.WatchResponse {
 	t.Helper()
 	answer, open := <-watch
@@ -89,7 +89,7 @@ func TestProgressOfAWatch(t *testing.T) {
 func TestStrangerCannotWatch(t *testing.T) {
 	ctx, stranger := patient(t), as(t, "stranger")
 	answer := <-stranger.Watch(ctx, "app/", clientv3.WithPrefix())
-	// The client hands the refusal on as a text.
+	// The client exposes this error only as text, so errors.Is cannot match it.
 	if answer.Err() == nil || !strings.Contains(answer.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
 		t.Fatalf("a stranger's watch: got %v, want %v", answer.Err(), rpctypes.ErrPermissionDenied)
 	}

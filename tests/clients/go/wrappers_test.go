@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/client/v3/namespace"
 )
 
-// What comes with the client for keys under a prefix of their own.
+// The client's namespace package confines keys and watches to a prefix.
 func TestNamespace(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	within := namespace.NewKV(client, "app/namespace/")
@@ -25,7 +25,7 @@ func TestNamespace(t *testing.T) {
 	expect(t, "the event's key from within", string(next(t, watch).Events[0].Kv.Key), "key")
 }
 
-// A client that keeps what it has read is told before somebody else writes it.
+// The leasing package caches reads in the client. A cached key is invalidated before another client writes it.
 func TestLeasing(t *testing.T) {
 	ctx := patient(t)
 	open := func() clientv3.KV {

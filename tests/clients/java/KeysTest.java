@@ -87,7 +87,7 @@ class KeysTest {
         Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, alice.getKVClient().put(bytes("apq"), key));
         Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, bob.getAuthClient().userList());
         BlockingQueue<String> told = new LinkedBlockingQueue<>();
-        // jetcd takes the refusal for an old token, and tries again until the watch is closed.
+        // jetcd treats the denial as an expired token and retries until the watch is closed.
         try (Watch.Watcher watch = bob.getWatchClient().watch(key, response -> {}, error -> told.add(error.getMessage()))) {
             assertTrue(told.take().contains(Members.DENIED));
             assertFalse(watch.isClosed());
@@ -127,7 +127,7 @@ class KeysTest {
         try (Client root = Members.logIn("root"); Watch.Watcher watch = alice.getWatchClient().watch(key, option, listener)) {
             assertEquals("open", told.take());
             root.getAuthClient().userChangePassword(bytes("alice"), bytes("alicepw")).get();
-            // jetcd logs in again by itself.
+            // jetcd logs in again automatically.
             alice.getKVClient().put(key, key).get();
             if (Members.IS_ETCD) {
                 assertFalse(watch.isClosed());

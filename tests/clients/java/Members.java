@@ -69,7 +69,7 @@ final class Members {
     }
 
     static void assertRefusal(ErrorCode code, String text, Throwable error) {
-        // Elections throw this themselves, other calls gRPC's own exception.
+        // Election calls throw EtcdException directly. Other calls throw a gRPC exception, which is converted here.
         EtcdException refusal = EtcdExceptionFactory.toEtcdException(error);
         assertEquals(code + ": " + text, refusal.getErrorCode() + ": " + refusal.getMessage());
     }

@@ -1,5 +1,6 @@
 'use strict';
-// The members that the tests ask, with auth on: alice may read and write what the tests keep, bob nothing.
+// The cluster under test, with auth enabled. alice can read and write the keys that the tests use; bob has no
+// permissions.
 
 const { basename } = require('node:path');
 const { Etcd3 } = require('etcd3');
@@ -20,7 +21,7 @@ async function guard() {
   const anyone = client();
   for (const name of ['root', 'alice', 'bob']) await anyone.user(name).create(`${name}pw`);
   for (const name of ['root', 'app']) await anyone.role(name).create();
-  // The client keeps the candidates of every election under `election/`.
+  // The client stores the candidates of every election under `election/`.
   for (const prefix of ['app/', 'election/app/']) {
     await anyone.role('app').grant({ permission: 'Readwrite', range: anyone.range({ prefix }) });
   }

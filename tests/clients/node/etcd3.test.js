@@ -137,7 +137,7 @@ test('a password is set anew, and the client logs in again', async () => {
   await cluster.client('root').user('alice').setPassword('alicepw');
   await alice.put('app/new').value('1');
   if (cluster.isEtcd) {
-    // There the watch goes on.
+    // etcd keeps the watch open after a password change.
     await watcher.cancel();
     return;
   }

@@ -63,7 +63,7 @@ class Node:
             },
             "tags": tags,
         }
-        # JSON is YAML as well.
+        # JSON is valid YAML.
         (self.directory / "patroni.yml").write_text(json.dumps(configuration, indent=1))
 
     def start(self) -> None:

@@ -28,7 +28,7 @@ class Onlooker:
             return False
 
     def look_on(self) -> None:
-        # The first one is asked again after the second: if it was primary before and after, it was so meanwhile.
+        # Query the first node again after the second. If it was primary both times, it was also primary in between.
         while not self.stopping.wait(0.02):
             first, second = self.nodes
             if self.is_primary(first) and self.is_primary(second) and self.is_primary(first):

@@ -17,9 +17,10 @@ from node import Node
 from onlooker import Onlooker
 from store import Store
 
-# The shortest time to live that Patroni allows, and as much time for calls as goes with it, for machines that are busy.
+# The shortest TTL that Patroni allows, with the longest retry timeout that this TTL permits, to tolerate busy machines.
 SETTINGS = {"ttl": 20, "loop_wait": 1, "retry_timeout": 9, "postgresql": {"use_pg_rewind": True}}
-# What a takeover needs beyond the leader's time: to see its end, to agree on the next one and to start taking writes.
+# Time allowed for a failover beyond the leader's TTL: to detect the expiry, elect a new leader and start accepting
+# writes.
 TAKEOVER_S = 10
 PATIENCE_S = 120
 TOKEN_TTL_S = 3
@@ -41,7 +42,7 @@ def wait_until(what: str, holds, patience_s: float = PATIENCE_S) -> None:
 
 
 def configure(nodes: list[Node], store: Store, password: int) -> None:
-    # The tag tells in each Patroni's status which configuration it has read.
+    # The tag appears in each Patroni's status and shows which configuration it has loaded.
     access = {"hosts": [url.removeprefix("http://") for url in store.endpoints], "username": USER, "password": PASSWORDS[password]}
     for node in nodes:
         node.configure(access, {"password": password})
@@ -77,7 +78,7 @@ def disturb(store: Store, first: Node, second: Node) -> None:
         store.restart(name)
     goes_on(first, second, "all members are back")
 
-    # Whoever asks keeps the token alive, so the standby's Patroni has to sleep for longer than a token lives.
+    # Every request keeps the token alive, so pause the standby's Patroni for longer than the token TTL.
     before = second.logins()
     second.signal(signal.SIGSTOP)
     time.sleep(TOKEN_TTL_S + 2)
@@ -130,11 +131,11 @@ def play(directory: pathlib.Path, packages: pathlib.Path, ends: list) -> None:
 
 
 def main() -> None:
-    # So that whoever ends this program ends all that it has started.
+    # Turn SIGTERM into an exception, so that the cleanup below stops all child processes.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     directory = pathlib.Path(tempfile.mkdtemp(prefix="gatehouse-patroni-"))
     directory.chmod(0o755)
-    # PostgreSQL's user may not be allowed to look into this checkout.
+    # Copy the packages, because the postgres user may not have read access to this checkout.
     packages = pathlib.Path(shutil.copytree(sys.argv[1], directory / "packages"))
     ends = []
     try:

@@ -135,7 +135,7 @@ class Users(unittest.TestCase):
         self.assertEqual(role.acls, {"/guarded/*": "RW", "/shown": "R"})
         role.revoke("/shown", "R")
         role.write()
-        # Wherever it asks, at once.
+        # The revocation must take effect immediately on every member.
         for member in MEMBERS:
             there = etcd.Client(host=member.hostname, port=member.port, username="alice", password="alicepw")
             with self.assertRaises(etcd.EtcdInsufficientPermissions):

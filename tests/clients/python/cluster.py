@@ -9,7 +9,7 @@ from etcd3gw import Etcd3Client
 
 MEMBERS = [urlsplit(url) for url in os.environ["ENDPOINTS"].split(",")]
 PASSWORDS = {"root": "rootpw", "alice": "alicepw", "bob": "bobpw"}
-# etcd3gw puts the locks of every program under `/locks/`.
+# etcd3gw stores all locks under `/locks/`.
 PREFIXES = ["app/", "/locks/app/"]
 
 

@@ -1,11 +1,11 @@
-//! What a request holds, for telling which row a difference belongs to.
+//! Predicates on requests, used to decide which row of `docs/differences.md` explains a difference.
 
 use crate::differential::request::Request;
 use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
 
-/// Whether the request names a range that can hold no key.
+/// Whether the request contains a range that can hold no key.
 pub(super) fn names_empty_range(request: &Request) -> bool {
     match request {
         Request::Range(range) => is_empty(&range.key, &range.range_end),
@@ -15,7 +15,7 @@ pub(super) fn names_empty_range(request: &Request) -> bool {
     }
 }
 
-/// Whether the request is a transaction with a transaction in it.
+/// Whether the request is a transaction that contains a nested transaction.
 pub(super) fn nests(request: &Request) -> bool {
     let Request::Txn(txn) = request else {
         return false;
@@ -23,17 +23,17 @@ pub(super) fn nests(request: &Request) -> bool {
     ops(txn).any(|op| matches!(op, Op::RequestTxn(_)))
 }
 
-/// Whether the request is a transaction with a put in it, at any depth, that asks for what it replaces.
+/// Whether the request is a transaction that contains a put with `prev_kv`, at any depth.
 pub(super) fn puts_and_asks(request: &Request) -> bool {
     matches!(request, Request::Txn(txn) if any_put_that_asks(txn))
 }
 
-/// Whether the request is a transaction that neither compares nor does anything.
+/// Whether the request is a transaction without compares or operations, apart from nested empty transactions.
 pub(super) fn does_nothing(request: &Request) -> bool {
     matches!(request, Request::Txn(txn) if is_idle(txn))
 }
 
-/// Whether no key lies in a range.
+/// Whether the range from `key` to `range_end` can hold no key.
 pub(super) fn is_empty(key: &Bytes, range_end: &Bytes) -> bool {
     !range_end.is_empty() && range_end[..] != [0] && range_end <= key
 }

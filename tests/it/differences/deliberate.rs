@@ -1,4 +1,4 @@
-//! Rows of the first table: where the server does not do what etcd does, on purpose.
+//! Checks for the rows of `docs/differences.md` in which Gatehouse differs from etcd on purpose.
 
 use super::contents::{does_nothing, names_empty_range};
 use super::guarded::shown;
@@ -218,13 +218,13 @@ fn role(name: &str) -> pb::AuthRoleGetRequest {
     }
 }
 
-/// The keys of an answer, in its order.
+/// Returns the keys of a range response, in response order and separated by commas.
 fn keys(answer: &pb::RangeResponse) -> String {
     let key = |kv: &gatehouse::pb::mvccpb::KeyValue| String::from_utf8(kv.key.to_vec()).unwrap();
     answer.kvs.iter().map(key).collect::<Vec<_>>().join(", ")
 }
 
-/// The permissions from `key` on, as `kind end`.
+/// Formats the permissions that start at `key`, for example `read b, write b..c`.
 fn listed_at(answer: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
     let at_key = answer.perm.iter().filter(|perm| perm.key == key);
     let one = |perm: &authpb::Permission| {
@@ -237,7 +237,8 @@ fn listed_at(answer: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
     at_key.map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Etcd lists a permission twice where the last word won here: taken away there and granted again as it is here.
+/// Explains the `grant-again` row: etcd lists a range twice, while Gatehouse keeps only the last grant. The resync
+/// revokes the range on etcd and grants it again as Gatehouse has it.
 fn granted_again(difference: &Difference<'_>) -> Option<Mend> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;

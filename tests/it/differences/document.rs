@@ -1,21 +1,23 @@
-//! Reads the tables of `docs/differences.md`: rows that begin with a name in a code span. What a server shows is the first
-//! code span of its cell; `since` and `before` after it say for which releases of etcd that holds.
+//! Parser for the tables in `docs/differences.md`.
+//!
+//! A row begins with its name in a code span. The first code span in a server's cell is that server's result. In etcd's
+//! cell, `since` and `before` name the releases that give this result.
 
 use crate::etcd::Version;
 
-/// What one row says.
+/// Parsed row of `docs/differences.md`.
 pub(super) struct Said {
     pub(super) id: String,
-    /// What etcd shows.
+    /// Documented result of etcd.
     pub(super) etcd: String,
-    /// What the server shows.
+    /// Documented result of Gatehouse.
     pub(super) ours: String,
     since: Vec<Version>,
     before: Vec<Version>,
 }
 
 impl Said {
-    /// Whether what the row says about etcd is about `version`.
+    /// Whether the documented result of etcd applies to the release `version`.
     pub(super) fn holds_for(&self, version: Version) -> bool {
         let before = |releases: &[Version]| version.is_before(releases);
         (self.since.is_empty() || !before(&self.since))
@@ -23,7 +25,7 @@ impl Said {
     }
 }
 
-/// Every row of every table.
+/// Returns the rows of all tables in the document.
 pub(super) fn rows() -> Vec<Said> {
     include_str!("../../../docs/differences.md")
         .lines()
@@ -46,14 +48,13 @@ fn row(line: &str) -> Said {
     }
 }
 
-/// The first code span of a cell.
 fn span(cell: &str) -> String {
     let span = cell.split('`').nth(1);
     span.unwrap_or_else(|| panic!("a cell without a code span: {cell}"))
         .to_owned()
 }
 
-/// The releases that follow `word`, separated by slashes.
+/// Parses the slash-separated versions that follow `word` in `cell`.
 fn releases(cell: &str, word: &str) -> Vec<Version> {
     let Some((_, rest)) = cell.split_once(word) else {
         return Vec::new();

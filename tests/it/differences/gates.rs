@@ -1,4 +1,5 @@
-//! Rows of the second table: where older releases let pass what newer ones and the server refuse.
+//! Checks for the rows of `docs/differences.md` in which older etcd releases allow a request that newer releases and
+//! Gatehouse reject.
 
 use super::contents::{is_empty, nests, puts_and_asks};
 use super::guarded::shown;
@@ -89,14 +90,15 @@ pub(super) static ROWS: &[Row] = &[
     },
 ];
 
-/// Whether only the server refused the caller as such.
+/// Whether Gatehouse denied the caller access while etcd did not return the same error.
 fn is_denied_here(difference: &Difference<'_>) -> bool {
     let denied =
         |refusal| difference.ours.refused_as(refusal) && !difference.etcd.refused_as(refusal);
     denied(DENIED) || denied(USER_EMPTY)
 }
 
-/// Etcd has stored a grant that holds no key: taken away there. Of a role that does not exist it says so.
+/// Explains the `grant-without-keys` row: etcd stores a grant whose range can hold no key, so the resync revokes it
+/// there. If the role does not exist, etcd reports that and stores nothing.
 fn granted_without_keys(difference: &Difference<'_>) -> Option<Mend> {
     let Request::RoleGrantPermission(grant) = &difference.step.request else {
         return None;

@@ -1,5 +1,5 @@
-//! What every row begins with: one server with auth on, an administrator, `alice` who may read and write `[a, c)`, and
-//! nobody else.
+//! Common setup for the checks of `docs/differences.md`: one server with auth enabled and exactly two users, the
+//! administrator `root` and `alice`, who may read and write `[a, c)`.
 
 use super::requests::{grant, role_add, user_add, user_grant};
 use crate::client::Client;
@@ -7,20 +7,20 @@ use crate::differential::request::shown_refusal;
 use gatehouse::pb::etcdserverpb as pb;
 use tonic::Status;
 
-/// One server, with auth on.
+/// Clients for one server that has auth enabled.
 pub(super) struct Guarded {
-    /// Where it is reached.
+    /// Client address of the server.
     pub(super) address: String,
-    /// Without a token.
+    /// Client without a token.
     pub(super) anyone: Client,
-    /// An administrator.
+    /// Client logged in as the administrator `root`.
     pub(super) root: Client,
-    /// May read and write `[a, c)`.
+    /// Client logged in as `alice`, who may read and write `[a, c)`.
     pub(super) alice: Client,
 }
 
 impl Guarded {
-    /// Takes away what the row before left, and sets up anew.
+    /// Deletes the users, roles and keys of the previous check, creates the standard users and enables auth.
     pub(super) async fn begin(address: &str) -> Guarded {
         let anyone = Client::anonymous(address);
         if let Ok(token) = anyone.login("root", "rootpw").await {
@@ -86,7 +86,7 @@ async fn clear(anyone: &Client) {
     anyone.delete_range(everything).await.unwrap();
 }
 
-/// An answer in the table's words: `ok`, or the refusal.
+/// Formats a response as `docs/differences.md` does: `ok`, or the error's code and message.
 pub(super) fn shown<T>(answer: Result<T, Status>) -> String {
     match answer {
         Ok(_) => "ok".to_owned(),

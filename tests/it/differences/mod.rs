@@ -1,5 +1,5 @@
-//! `docs/differences.md`, row by row: what the table says about the server is asked of the server, what it says about
-//! etcd is asked of Debian's `etcd` where that is installed. A row without a check fails, and a check without a row.
+//! Checks every row of `docs/differences.md` against Gatehouse and, if it is installed, against Debian's `etcd`. The
+//! test fails if a row has no check or a check has no row.
 
 mod contents;
 mod deliberate;
@@ -23,25 +23,25 @@ use guarded::Guarded;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 
-/// The check of one row.
+/// Check for one row of `docs/differences.md`.
 pub(crate) struct Row {
-    /// The row's name in the table.
+    /// Name of the row in the document.
     pub(crate) id: &'static str,
-    /// Does what the row is about, and shows what came of it in the table's words.
+    /// Function that makes the row's calls and returns the result in the wording that the document uses.
     shows: for<'g> fn(&'g Guarded) -> Shown<'g>,
-    /// Whether a difference between two answers to one random call is this row's, and what to do then so that the two
-    /// servers hold the same again. `None`: no random call meets it.
+    /// Classifier for the differential test. If this row explains a difference, the function returns how to bring both
+    /// servers back to the same state. The field is `None` if no random call can hit this row.
     pub(crate) explains: Option<fn(&Difference<'_>) -> Option<Mend>>,
 }
 
-/// What came of a row's calls.
+/// Future that resolves to the result of a row's calls, in the wording that the document uses.
 type Shown<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
-/// Two answers to one call that are not the same.
+/// Pair of differing responses from etcd and Gatehouse to the same call.
 pub(crate) struct Difference<'a> {
-    /// Etcd's version.
+    /// Version of the etcd under test.
     pub(crate) version: Version,
-    /// Whether auth was on before.
+    /// Whether auth was enabled before the call.
     pub(crate) auth_on: bool,
     pub(crate) step: &'a Step,
     pub(crate) etcd: &'a Answer,
@@ -49,27 +49,27 @@ pub(crate) struct Difference<'a> {
 }
 
 impl Difference<'_> {
-    /// Whether etcd is older than the change that came with these releases, separated by slashes.
+    /// Whether the etcd under test predates a change that shipped in `releases`, a slash-separated list of versions.
     fn is_before(&self, releases: &str) -> bool {
         let releases: Option<Vec<Version>> = releases.split('/').map(Version::parse).collect();
         self.version.is_before(&releases.expect("releases"))
     }
 }
 
-/// What makes two servers hold the same again after an explained difference.
+/// Action that brings both servers back to the same state after an explained difference.
 pub(crate) enum Mend {
-    /// Neither has changed anything.
+    /// No action is needed, because the servers still have the same state.
     Nothing,
-    /// The same call by an administrator of ours, whose answer is compared with etcd's.
+    /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.
     OursAsRoot,
-    /// The same call by an administrator of etcd's, whose answer is compared with ours.
+    /// Repeat the call on etcd as an administrator, and compare the new response with Gatehouse's.
     EtcdAsOurs,
-    /// Calls by an administrator of etcd's.
+    /// Send these requests to etcd as an administrator.
     EtcdAsRoot(Vec<Request>),
 }
 
 impl Row {
-    /// Every check.
+    /// Returns the checks that run on servers with default flags, which excludes the JWT and v2 rows.
     pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
         deliberate::ROWS
             .iter()
@@ -79,7 +79,7 @@ impl Row {
             .chain(streams::ROWS)
     }
 
-    /// What one server shows. Each row begins with new users and without keys of its own.
+    /// Runs this check on the server at `address` and returns the result. Users, roles and keys are reset first.
     fn show(&self, address: &str) -> String {
         block_on(async {
             let guarded = Guarded::begin(address).await;
@@ -107,7 +107,8 @@ fn every_difference_in_the_document_is_one_and_there_are_no_others() {
     );
 }
 
-/// Asks two servers that are started with `flags`; gives what the document says wrongly.
+/// Starts Gatehouse and etcd with `flags`, runs the checks in `rows` on both, and returns each mismatch with the
+/// document.
 fn ask(said: &[Said], rows: impl Iterator<Item = &'static Row>, flags: &[String]) -> Vec<String> {
     let mut ours = vec!["--bcrypt-cost=4"];
     ours.extend(flags.iter().map(String::as_str));

@@ -1,4 +1,4 @@
-//! Rows of the second table: what older releases do not know yet, or answer otherwise.
+//! Checks for the rows of `docs/differences.md` in which older etcd releases lack a feature or respond differently.
 
 use super::guarded::shown;
 use super::requests::{range, user_add};

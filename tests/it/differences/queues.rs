@@ -1,4 +1,4 @@
-//! Rows about locks and elections.
+//! Checks for the rows of `docs/differences.md` about locks and elections.
 
 use super::Row;
 use super::guarded::{Guarded, shown};
@@ -60,7 +60,7 @@ async fn grant(client: &Client) -> i64 {
     client.lease_grant(grant).await.unwrap().id
 }
 
-/// The codes, each once.
+/// Sends Lock, Campaign and Leader without permission and without a token, and returns the distinct status codes.
 async fn refused(guarded: &Guarded) -> String {
     let mut codes = Vec::new();
     for (client, text) in [

@@ -1,4 +1,4 @@
-//! Short forms of requests that rows need.
+//! Constructors for the requests that the checks of `docs/differences.md` send.
 
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -25,7 +25,7 @@ pub(super) fn user_grant(user: &str, role: &str) -> pb::AuthUserGrantRoleRequest
     }
 }
 
-/// `kind` is 0 to read, 1 to write, 2 for both.
+/// Builds a RoleGrantPermission request. `kind` is 0 for read, 1 for write and 2 for both.
 pub(super) fn grant(
     role: &str,
     kind: i32,
@@ -50,7 +50,7 @@ pub(super) fn range(key: &'static str, range_end: &'static str) -> pb::RangeRequ
     }
 }
 
-/// A transaction that does nothing but `ops`.
+/// Builds a transaction with `ops` as its success branch and no compares.
 pub(super) fn txn(ops: Vec<Op>) -> pb::TxnRequest {
     let op = |request| pb::RequestOp {
         request: Some(request),

@@ -1,4 +1,4 @@
-//! Rows about signed tokens, of servers that have the same keys.
+//! Checks for the rows of `docs/differences.md` about JWTs. Both servers use the same signing key.
 
 use super::Row;
 use super::guarded::{Guarded, shown};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
-/// What both servers are started with.
+/// Returns the `--auth-token` flag that both servers are started with.
 pub(super) fn flag() -> String {
     format!("--auth-token=jwt,sign-method=RS256,pub-key={KEYS}/rsa.pub,priv-key={KEYS}/rsa.key")
 }
@@ -48,7 +48,8 @@ pub(super) static ROWS: &[Row] = &[
     },
 ];
 
-/// What alice is told who reads with her token after `change` and a good signature.
+/// Applies `change` to the claims of alice's JWT, signs it again with the valid key, and returns the result of a read
+/// with it.
 async fn read(guarded: &Guarded, change: impl Fn(&mut Value)) -> String {
     let token = guarded.anyone.login("alice", "alicepw").await.unwrap();
     let claims = BASE64.decode(token.split('.').nth(1).unwrap()).unwrap();

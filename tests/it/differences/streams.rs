@@ -1,4 +1,4 @@
-//! Rows about watches and leases.
+//! Checks for the rows of `docs/differences.md` about watches and leases.
 
 use super::Row;
 use super::guarded::{Guarded, shown};
@@ -86,7 +86,7 @@ pub(super) static ROWS: &[Row] = &[
     },
 ];
 
-/// What all of these calls show.
+/// Asserts that all results are equal, and returns that result.
 fn same<const N: usize>(shown: [String; N]) -> String {
     assert!(shown.iter().all(|one| *one == shown[0]), "{shown:?}");
     shown[0].clone()

@@ -1,15 +1,15 @@
-//! Rows about etcd's v2 API, of servers that answer it. Each begins with a user `u` of a role that the row chooses, a role `guest` that
-//! the row chooses as well, and auth on.
+//! Checks for the rows of `docs/differences.md` about etcd's v2 API. Each check starts with auth enabled, and chooses
+//! the permissions of the user `u` and of the role `guest`.
 
 use super::Row;
 use crate::http::ask::{Answer, ask};
 use crate::v2::both::{FORM, basic};
 use serde_json::{Value, json};
 
-/// What both servers are started with.
+/// Flag that both servers are started with.
 pub(super) const FLAG: &str = "--enable-v2";
 
-/// A row whose servers are asked over HTTP alone.
+/// Builds a `Row` from a function that takes the server's address and uses only HTTP.
 macro_rules! row {
     ($id:literal, $shows:expr) => {
         Row {
@@ -121,7 +121,8 @@ struct V2 {
 }
 
 impl V2 {
-    /// A user `u` with patterns for reading and for writing, and guests with some for reading.
+    /// Enables v2 auth with a user `u` that has the given read and write patterns, and a guest role with the read
+    /// patterns `guests`.
     fn begin(address: &str, (read, write): (&[&str], &[&str]), guests: &[&str]) -> V2 {
         let v2 = V2 {
             address: address.to_owned(),

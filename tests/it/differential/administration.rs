@@ -1,4 +1,4 @@
-//! Draws logins and changes of users, roles and auth itself.
+//! Generates logins, changes to users and roles, and calls that enable or disable auth.
 
 use super::data;
 use super::draw::{Draw, FIRST_ROLES, FIRST_USERS, PASSWORDS};
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// Everybody there may be; `ghost` is never added, and no name is a name too.
+/// User names that requests may contain, including `ghost`, which is not an initial user, and the empty name.
 const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghost", ""];
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
@@ -29,7 +29,7 @@ impl Draw {
         }
     }
 
-    /// What changes who may do what at all.
+    /// Generates a disruptive call: AuthDisable, AuthEnable or UserDelete.
     pub(super) fn rarely(&mut self) -> Step {
         let request = match self.rng.below(6) {
             0..2 => pb::AuthDisableRequest {}.into(),
@@ -48,7 +48,7 @@ impl Draw {
         pb::AuthUserDeleteRequest { name }.into()
     }
 
-    /// Somebody who was deleted comes back, so that there is somebody to ask.
+    /// Usually queues calls that recreate a deleted initial user, so that the run does not run out of users.
     fn queue_later(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();
@@ -99,7 +99,7 @@ impl Draw {
     }
 
     fn user_addition(&mut self, name: String) -> Request {
-        // Root needs a password: a cluster whose administrator cannot log in has nothing more to tell.
+        // Root always gets a password, because the run cannot continue if the administrator cannot log in.
         let no_password = name != "root" && self.rng.chance(20);
         pb::AuthUserAddRequest {
             name,
@@ -131,7 +131,7 @@ impl Draw {
     }
 }
 
-/// A grant to a role.
+/// Builds a request that grants a permission to `role`.
 pub(super) fn permission(
     role: &str,
     perm_type: i32,

@@ -1,5 +1,5 @@
-//! Draws reads, writes and transactions over few keys, so that they meet, with ends and revisions of every kind, so that
-//! edges are met.
+//! Generates reads, writes, transactions and compactions. The key set is small so that requests overlap, and range ends
+//! and revisions vary widely to hit edge cases.
 
 use super::request::Request;
 use crate::rng::Rng;
@@ -10,13 +10,13 @@ use pb::request_op::Request as Op;
 const KEYS: [&[u8]; 12] = [
     b"a", b"a", b"a\0", b"ab", b"b", b"b", b"b\xff", b"c", b"d", b"\0", b"\xff", b"",
 ];
-/// Where ranges end: nowhere, behind and before keys, and before every key.
+/// Range ends to choose from: empty (a single key), `\0` (no upper bound), and values before and after the keys.
 const ENDS: [&[u8]; 11] = [
     b"", b"", b"\0", b"a", b"a\0", b"b", b"b", b"c", b"d", b"d", b"\xff",
 ];
 const VALUES: [&str; 5] = ["", "1", "2", "3", "longer"];
 
-/// What revisions there are.
+/// Current revision and compaction revision of the store.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Past {
     pub(super) revision: i64,
@@ -24,7 +24,7 @@ pub(super) struct Past {
 }
 
 impl Past {
-    /// Some revision, mostly one that can be read.
+    /// Returns a random revision, usually one that is readable.
     fn draw(self, rng: &mut Rng) -> i64 {
         let span = usize::try_from(self.revision - self.compacted).unwrap_or(0) + 1;
         let inside = self.compacted + i64::try_from(rng.below(span.max(1))).unwrap();
@@ -39,7 +39,7 @@ impl Past {
     }
 }
 
-/// Draws a data call.
+/// Generates a random KV request.
 pub(super) fn draw(rng: &mut Rng, past: Past) -> Request {
     match rng.below(100) {
         0..38 => range_request(rng, past).into(),
@@ -55,10 +55,10 @@ pub(super) fn draw(rng: &mut Rng, past: Past) -> Request {
     }
 }
 
-/// A key, and where a range from it ends: mostly behind it.
+/// Returns a random key and range end. The end is usually after the key.
 pub(super) fn range(rng: &mut Rng) -> (Bytes, Bytes) {
     let key = rng.pick(&KEYS);
-    // The key that is none is met often enough.
+    // Retry once to make the empty key less frequent.
     let key = if key.is_empty() { rng.pick(&KEYS) } else { key };
     let mut range_end = rng.pick(&ENDS);
     if range_end <= key && range_end.len() + key.len() > 1 && rng.chance(75) {
@@ -67,7 +67,7 @@ pub(super) fn range(rng: &mut Rng) -> (Bytes, Bytes) {
     (Bytes::from_static(key), Bytes::from_static(range_end))
 }
 
-/// A put.
+/// Generates a random put request.
 pub(super) fn put(rng: &mut Rng) -> pb::PutRequest {
     let (key, _) = range(rng);
     let ignore_value = rng.chance(8);
@@ -75,7 +75,7 @@ pub(super) fn put(rng: &mut Rng) -> pb::PutRequest {
     let value = if ignore_value && rng.chance(80) {
         Bytes::new()
     } else if rng.chance(1) && rng.chance(15) {
-        Bytes::from(vec![b'x'; 1_700_000]) // Beyond --max-request-bytes, and within what a message may take.
+        Bytes::from(vec![b'x'; 1_700_000]) // Above --max-request-bytes, but within the gRPC message size limit.
     } else {
         Bytes::from(rng.pick(&VALUES))
     };
@@ -98,8 +98,9 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
     }
 }
 
-/// A read whose order has no name, or is left out where the limit then matters. (An unknown target is not drawn: before
-/// 3.6.0 it stops etcd, issue 13554.)
+/// Generates a range request with an invalid sort order, or with a sort target and a limit but no sort order.
+///
+/// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
 fn odd_sort(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     let read = range_request(rng, past);
     if rng.chance(30) {
@@ -121,7 +122,7 @@ fn range_request(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     let limit = rng.pick(&[0, 0, 0, 1, 2, 3, 100, -1]);
     let sort_target = rng.pick(&[0, 0, 1, 2, 3, 4]);
     let sort_order = match rng.pick(&[0, 0, 1, 2, 2]) {
-        // See `odd_sort`.
+        // Only `odd_sort` generates a sort target and a limit without a sort order.
         0 if sort_target != 0 && limit > 0 => 1,
         order => order,
     };
@@ -158,7 +159,7 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
         2 => Some(TargetUnion::ModRevision(past.draw(rng))),
         3 => Some(TargetUnion::Value(rng.pick(&VALUES).into())),
         4 => Some(TargetUnion::Lease(rng.pick(&[0, 7]))),
-        // Nothing to compare with.
+        // A compare without a target value.
         _ => None,
     };
     pb::Compare {
@@ -171,7 +172,7 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
 }
 
 fn transaction(rng: &mut Rng, past: Past, depth: usize) -> pb::TxnRequest {
-    // A third only reads, and goes another way through the server.
+    // About a third of the transactions are read-only, which takes a different path through the server.
     let reads_only = rng.chance(30);
     let branch = |rng: &mut Rng| {
         let length = rng.pick(&[0, 1, 1, 2, 3]);

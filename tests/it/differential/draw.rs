@@ -1,5 +1,7 @@
-//! Draws calls from a seed. The same seed and the same answers give the same calls; what has been answered only tells
-//! which passwords count and whether auth is on, so that most calls get somewhere.
+//! Generates a sequence of calls from a seed. The same seed and the same responses yield the same calls.
+//!
+//! The generator uses the responses to track passwords, grants, revisions and whether auth is enabled, so that most
+//! calls succeed.
 
 use super::administration::permission;
 use super::data;
@@ -9,7 +11,7 @@ use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Who is added at the start, besides root.
+/// Users that are added at the start of a run, in addition to root.
 pub(super) const FIRST_USERS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 pub(super) const FIRST_ROLES: [&str; 3] = ["reader", "writer", "wide"];
 const FIRST_GRANTS: [(&str, i32, &str, &str); 3] = [
@@ -19,17 +21,17 @@ const FIRST_GRANTS: [(&str, i32, &str, &str); 3] = [
 ];
 pub(super) const PASSWORDS: [&str; 4] = ["one", "two", "with:colon", "ünïcode"];
 
-/// Draws one seed's calls.
+/// Generator of the random calls for one seed.
 pub(super) struct Draw {
     pub(super) rng: Rng,
-    /// Calls that come next whatever is drawn.
+    /// Calls that are sent before any further random call.
     pub(super) queue: VecDeque<Step>,
-    /// The password of everybody who has one.
+    /// Current password of each user that has one.
     pub(super) passwords: BTreeMap<String, String>,
     auth_on: bool,
-    /// What was granted; some of it may have been taken away.
+    /// Revoke requests for the permissions granted so far. Some of these permissions may already be gone.
     pub(super) granted: Vec<pb::AuthRoleRevokePermissionRequest>,
-    /// Newest revision and the compacted one, as far as answers have told.
+    /// Latest revision and compaction revision seen in successful calls.
     past: data::Past,
 }
 
@@ -47,7 +49,7 @@ impl Draw {
         draw
     }
 
-    /// The next call.
+    /// Returns the next queued call, or generates a random one.
     pub(super) fn next(&mut self) -> Step {
         if let Some(step) = self.queue.pop_front() {
             return step;
@@ -67,7 +69,7 @@ impl Draw {
         }
     }
 
-    /// Takes note of a call that both servers have carried out.
+    /// Updates the generator's state after a call that succeeded on both servers.
     pub(super) fn heard(&mut self, step: &Step, answer: &Answer) {
         if let Some(revision) = answer.revision() {
             self.past.revision = self.past.revision.max(revision);
@@ -95,7 +97,7 @@ impl Draw {
             Request::UserDelete(delete) => {
                 self.passwords.remove(&delete.name);
             }
-            // What a role lists shows what the grant came to.
+            // Follow the grant with a RoleGet, so that its effect is compared too.
             Request::RoleGrantPermission(grant) => {
                 let role = grant.name.clone();
                 if let Some(perm) = grant.perm.clone() {
@@ -112,7 +114,7 @@ impl Draw {
         }
     }
 
-    /// The first users, roles and keys; then auth is switched on.
+    /// Queues the calls that create the initial users, roles and keys, and then enable auth.
     fn begin(&mut self) {
         for user in FIRST_USERS {
             self.queue_add(user);
@@ -183,7 +185,7 @@ impl Draw {
         });
     }
 
-    /// Who asks; `percent` of all times an administrator.
+    /// Picks a random caller, which is root with a probability of `percent` per cent.
     pub(super) fn caller(&mut self, percent: usize) -> Caller {
         if self.rng.chance(percent) {
             return Caller::User("root".into());

@@ -1,6 +1,7 @@
-//! Random calls to the server and to Debian's `etcd` at the same time: every answer is the same, in code, text and
-//! content, or differs as a row of `docs/differences.md` says. A failure prints the seed, the step, both answers, and few
-//! steps that lead there.
+//! Differential test that sends the same random calls to Gatehouse and to Debian's `etcd`.
+//!
+//! The responses must have the same code, message and content, unless a row of `docs/differences.md` explains the
+//! difference. A failure prints the seed, the step, both responses and a minimised list of steps.
 
 mod administration;
 mod data;
@@ -19,19 +20,20 @@ use std::ops::Range;
 use std::time::Instant;
 use step::Step;
 
-/// Each on new servers. Others: `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo test-real --test it differential`.
+/// Default seeds, each of which runs on fresh servers. To use others, run `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo
+/// test-real --test it differential`.
 const SEEDS: Range<u64> = 1..9;
 const SEEDS_VARIABLE: &str = "GATEHOUSE_DIFFERENTIAL_SEEDS";
-/// Calls of one seed.
+/// Number of calls per seed.
 const STEPS: usize = 1_500;
 
-/// What became of all seeds.
+/// Statistics accumulated over all seeds.
 #[derive(Default)]
 struct Sum {
     calls: u64,
-    /// By name of the call: successes and refusals.
+    /// Number of successes and errors by RPC name.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
-    /// By row: differences that it explained.
+    /// Number of explained differences by row name.
     explained: BTreeMap<&'static str, u64>,
 }
 
@@ -53,7 +55,7 @@ fn no_random_call_is_answered_otherwise_than_by_etcd_but_as_documented() {
     eprintln!("differences by row: {:?}", sum.explained);
     for (call, [ok, refused]) in sum.outcomes {
         assert!(ok > 0, "{call} never gets anywhere");
-        // Ours answers everybody who asks whether auth is on.
+        // Gatehouse answers AuthStatus for every caller.
         assert!(
             refused > 0 || call == "AuthStatus",
             "{call} is never refused"

@@ -1,4 +1,4 @@
-//! One call as a value, and its answer in a form in which two servers' can be compared.
+//! Request and response types of the differential test. Responses are normalised so that two servers can be compared.
 
 use crate::client::Client;
 use gatehouse::pb::etcdserverpb as pb;
@@ -7,7 +7,7 @@ use tonic::Status;
 
 macro_rules! requests {
     ($($call:ident: $variant:ident($message:ident);)*) => {
-        /// A call's message.
+        /// Request message of any RPC that the differential test sends.
         #[derive(Clone, Debug)]
         pub(crate) enum Request {
             $($variant(pb::$message),)*
@@ -20,14 +20,14 @@ macro_rules! requests {
         })*
 
         impl Request {
-            /// The call's name.
+            /// Returns the name of the RPC.
             pub(crate) fn name(&self) -> &'static str {
                 match self {
                     $(Request::$variant(_) => stringify!($variant),)*
                 }
             }
 
-            /// Makes the call.
+            /// Sends the request through `client` and returns the normalised response.
             pub(crate) async fn send(&self, client: &Client) -> Answer {
                 match self {
                     $(Request::$variant(message) => Answer::new(client.$call(message.clone()).await),)*
@@ -62,21 +62,21 @@ requests! {
     role_revoke_permission: RoleRevokePermission(AuthRoleRevokePermissionRequest);
 }
 
-/// What a call came to.
+/// Result of a call, normalised so that it can be compared between two servers.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Answer {
-    /// The message in full, without what two clusters cannot share; or the refusal's code and text.
+    /// Debug text of the response with cluster-specific values masked, or the error's code and message.
     pub(crate) outcome: Result<String, String>,
-    /// A login's token.
+    /// Token from an Authenticate response.
     pub(crate) token: Option<String>,
-    /// What RoleGet lists: kind, key and range end.
+    /// Permissions from a RoleGet response.
     pub(crate) permissions: Option<Vec<Listed>>,
 }
 
-/// A permission of a role: its kind, key and range end.
+/// Permission of a role: its type, key and range end.
 pub(crate) type Listed = (i32, Vec<u8>, Vec<u8>);
 
-/// What answers hold beyond what is compared as text.
+/// Access to the response fields that the test needs as values, not only as text.
 trait Reply: Debug {
     fn token(&self) -> Option<String> {
         None
@@ -141,19 +141,19 @@ impl Answer {
         }
     }
 
-    /// Whether the call was refused with this code and text.
+    /// Whether the call failed with the given code and message, formatted as by `shown_refusal`.
     pub(crate) fn refused_as(&self, refusal: &str) -> bool {
         self.outcome.as_ref().is_err_and(|shown| shown == refusal)
     }
 
-    /// What RoleGet lists, in an order of its own.
+    /// Returns the permissions from a RoleGet response, sorted.
     pub(crate) fn lists(&self) -> Option<Vec<Listed>> {
         let mut listed = self.permissions.clone()?;
         listed.sort();
         Some(listed)
     }
 
-    /// The revision in the answer's header.
+    /// Returns the revision in the response header.
     pub(crate) fn revision(&self) -> Option<i64> {
         let text = self.outcome.as_ref().ok()?;
         let (_, rest) = text.split_once("revision: ")?;
@@ -161,21 +161,21 @@ impl Answer {
         rest[..end].parse().ok()
     }
 
-    /// Whether two servers gave the same answer.
+    /// Whether both responses are equal, ignoring the value of the token.
     pub(crate) fn is_like(&self, other: &Answer) -> bool {
         self.outcome == other.outcome && self.token.is_some() == other.token.is_some()
     }
 }
 
-/// A refusal as people read it: `PermissionDenied: permission denied`.
+/// Formats an error as `PermissionDenied: permission denied`, without the `etcdserver: ` prefix.
 pub(crate) fn shown_refusal(status: &Status) -> String {
     let message = status.message();
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     format!("{:?}: {text}", status.code())
 }
 
-/// Puts `_` in place of every number but zero that follows `name`: what a number is differs between clusters, whether
-/// there is one does not.
+/// Replaces each non-zero number that follows `name` with `_`. The value differs between clusters, but whether it is
+/// zero does not.
 fn masked(text: &str, name: &str) -> String {
     let mut parts = text.split(name);
     let mut out = parts.next().unwrap_or_default().to_owned();

@@ -1,4 +1,5 @@
-//! Plays steps on both servers, compares their answers, and finds the row for each difference.
+//! Runs steps on both servers, compares the responses, and finds the row of `docs/differences.md` that explains each
+//! difference.
 
 use super::request::{Answer, Request};
 use super::step::{Caller, Side, Step};
@@ -7,7 +8,7 @@ use crate::etcd::{Etcd, Version};
 use crate::harness::Cluster;
 use std::collections::BTreeMap;
 
-/// Both servers, new.
+/// State of one differential run: a fresh etcd, a fresh Gatehouse member and statistics.
 pub(super) struct Run {
     _etcd: Etcd,
     _cluster: Cluster,
@@ -15,20 +16,20 @@ pub(super) struct Run {
     etcd: Side,
     ours: Side,
     auth_on: bool,
-    /// How often each row explained a difference.
+    /// Number of explained differences by row name.
     pub(super) explained: BTreeMap<&'static str, u64>,
-    /// By name, how many calls were answered with success, and how many refused.
+    /// Number of successes and errors by RPC name.
     pub(super) outcomes: BTreeMap<&'static str, [u64; 2]>,
 }
 
-/// A difference that no row explains.
+/// Difference between the servers that no row of `docs/differences.md` explains.
 pub(super) struct Unexplained {
     pub(super) step: Step,
     pub(super) etcd: Answer,
     pub(super) ours: Answer,
-    /// The rows that explained a part of it.
+    /// Names of the rows that explained part of the difference.
     pub(super) rows: Vec<&'static str>,
-    /// What could not be mended.
+    /// Reason why the servers could not be brought back to the same state, or empty if no row matched.
     pub(super) broken: String,
 }
 
@@ -52,7 +53,8 @@ impl Run {
         }
     }
 
-    /// Makes one call on both, after which both hold the same. Gives the answer that says what was done.
+    /// Runs one step on both servers and leaves them in the same state. Returns the response that reflects the step's
+    /// final effect.
     pub(super) async fn take(&mut self, step: &Step) -> Result<Answer, Box<Unexplained>> {
         let done = self.compare(step).await?;
         match &step.request {
@@ -77,7 +79,7 @@ impl Run {
                 etcd: &etcd,
                 ours: &ours,
             };
-            // Two rows may meet in one call; none explains it twice.
+            // Several rows may apply to one call, but each row at most once.
             let mut left = Row::all().filter(|row| !rows.contains(&row.id));
             let found = left.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
             let mended = match found {
@@ -104,7 +106,7 @@ impl Run {
         Ok(ours)
     }
 
-    /// Makes both servers hold the same again, and gives the answers that are to be compared then.
+    /// Brings both servers back to the same state, and replaces `etcd` and `ours` with the responses to compare next.
     async fn mend(
         &mut self,
         mend: Mend,
@@ -131,7 +133,7 @@ impl Run {
                         return Err(format!("etcd refuses {request:?}: {refusal}"));
                     }
                 }
-                // What was asked shows now what it shows here.
+                // After the resync, etcd must list the same permissions as Gatehouse.
                 if matches!(request, Request::RoleGet(_)) {
                     *etcd = self.etcd.as_root(request).await;
                     if etcd.lists() != ours.lists() {

@@ -1,5 +1,5 @@
-//! Fewer steps with the same end: takes pieces out of what came before a difference, on new servers each time, as long as
-//! the last step still differs and there is time.
+//! Minimises a failing list of steps. Chunks of earlier steps are removed, and the rest is replayed on fresh servers,
+//! as long as the last step still differs and time remains.
 
 use super::run::Run;
 use super::step::Step;
@@ -7,10 +7,10 @@ use crate::client::block_on;
 use crate::etcd::Version;
 use std::time::{Duration, Instant};
 
-/// How long to try.
+/// Time budget for minimising.
 const TIME: Duration = Duration::from_secs(60);
 
-/// A shorter list of steps, the last of which still differs without an explanation.
+/// Returns a subset of `steps` whose last step still has an unexplained difference.
 pub(super) fn shrink(version: Version, mut steps: Vec<Step>) -> Vec<Step> {
     let start = Instant::now();
     let mut piece = steps.len().div_ceil(2).max(1);

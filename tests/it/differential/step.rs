@@ -1,40 +1,40 @@
-//! One call with who makes it, as a value that can be made again: callers are named, since tokens differ between runs.
+//! Replayable steps of the differential test. A step refers to its caller by name, because tokens differ between runs.
 
 use super::request::{Answer, Request};
 use crate::client::Client;
 use std::collections::BTreeMap;
 
-/// Who calls.
+/// Credential with which a step's request is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
-    /// Without a token.
+    /// No token.
     Anonymous,
-    /// With this text as its token.
+    /// This literal string as the token.
     Presenting(String),
-    /// With the token of this user's last login; a text that is none if it has not logged in.
+    /// The token from this user's latest login, or an invalid token if the user has not logged in.
     User(String),
-    /// With the token of the login before.
+    /// The token from this user's second most recent login.
     Former(String),
-    /// An administrator, whatever has become of its earlier tokens; without a token where auth is off.
+    /// A fresh token for root, or no token if the login fails because auth is disabled.
     Administrator,
 }
 
-/// A call.
+/// Request and its caller: one step of a differential run.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) caller: Caller,
     pub(crate) request: Request,
 }
 
-/// One server in a run, with what it has given.
+/// Client for one of the two compared servers, with the tokens that this server has issued.
 pub(crate) struct Side {
     anyone: Client,
-    /// Of every user, the token of its last login and that of the login before.
+    /// Tokens from the latest and the previous login, by user name.
     tokens: BTreeMap<String, (String, String)>,
     root_password: String,
 }
 
-/// A token that nobody ever had.
+/// Invalid token that is sent for a user who has not logged in.
 const NONE: &str = "none";
 
 impl Side {
@@ -46,7 +46,7 @@ impl Side {
         }
     }
 
-    /// Makes the call.
+    /// Sends the step's request with the credential of its caller.
     pub(super) async fn take(&mut self, step: &Step) -> Answer {
         let answer = match self.client(&step.caller) {
             Some(client) => step.request.send(&client).await,
@@ -56,7 +56,7 @@ impl Side {
         answer
     }
 
-    /// Keeps what an answer gives for later calls.
+    /// Records the token or the root password from a successful call, for use in later steps.
     pub(super) fn keep(&mut self, request: &Request, answer: &Answer) {
         if answer.outcome.is_err() {
             return;
@@ -78,7 +78,7 @@ impl Side {
         }
     }
 
-    /// Makes a call as [`Caller::Administrator`].
+    /// Sends `request` as [`Caller::Administrator`].
     pub(super) async fn as_root(&self, request: &Request) -> Answer {
         match self.anyone.login("root", &self.root_password).await {
             Ok(token) => request.send(&self.anyone.presenting("token", &token)).await,

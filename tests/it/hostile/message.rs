@@ -1,12 +1,13 @@
-//! Messages in the form of protocol buffers, with whatever in them: fields of the numbers that the protocol uses, absent, empty, huge,
-//! of another kind or cut off. Names come from a small pool, so that many messages mean something.
+//! Generates random protobuf messages. They use the protocol's field numbers, but fields may be missing, empty, huge,
+//! truncated or of the wrong type. Strings come from a small pool, so that many messages refer to existing users, roles
+//! and keys.
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// A seeded generator (SplitMix64).
+/// Seeded generator of malformed protobuf messages, based on SplitMix64.
 pub(super) struct Draw(u64);
 
-/// Text that means something to somebody.
+/// Pool of strings: user and role names, keys, a password and edge cases.
 const TEXTS: [&str; 16] = [
     "",
     "",
@@ -26,7 +27,7 @@ const TEXTS: [&str; 16] = [
     " ",
 ];
 
-/// Numbers at the ends of their ranges.
+/// Pool of numbers: small values and the boundaries of the integer types.
 const NUMBERS: [u64; 12] = [
     0,
     1,
@@ -42,13 +43,13 @@ const NUMBERS: [u64; 12] = [
     u64::MAX,
 ];
 
-/// Deepest nesting; the decoder gives up at a hundred.
+/// Maximum nesting depth of generated transactions. The protobuf decoder's limit is 100.
 const DEPTH_MAX: u64 = 110;
 
-/// A large value, bytes.
+/// Size of a large value, in bytes.
 const LARGE: usize = 60_000;
 
-/// Larger than a request may be.
+/// Size of a value that exceeds the request size limit, in bytes.
 const TOO_LARGE: usize = 2_200_000;
 
 impl Draw {
@@ -64,12 +65,12 @@ impl Draw {
         mixed ^ (mixed >> 31)
     }
 
-    /// Below `bound`.
+    /// Returns a random number in `0..bound`.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.number() % bound
     }
 
-    /// Whether one in so many.
+    /// Returns `true` with a probability of 1 in `count`.
     pub(super) fn one_in(&mut self, count: u64) -> bool {
         self.below(count) == 0
     }
@@ -79,7 +80,8 @@ impl Draw {
         &all[at]
     }
 
-    /// A message for this call. Nobody changes the password of `root`: no administrator would be left.
+    /// Generates a message for the RPC named `call`. It never changes the password of `root`, which would lock out the
+    /// only administrator.
     pub(super) fn message(&mut self, call: &str) -> Vec<u8> {
         let spares_root = call == "UserChangePassword";
         let mut message = Vec::new();
@@ -99,13 +101,13 @@ impl Draw {
         message
     }
 
-    /// Fields of the kinds that the protocol has there.
+    /// Appends fields with the types that the protocol defines, as listed in `shape`.
     fn fill(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, spares_root: bool) {
         for (number, kind) in (1..).zip(shape.chars()) {
             if self.one_in(4) {
-                continue; // Absent.
+                continue; // Omit the field.
             }
-            // Given twice, what is no list keeps the last one.
+            // Sometimes send the field twice. For a non-repeated field, the last value wins.
             for _ in 0..=u64::from(self.one_in(6)) {
                 self.fill_field(message, number, kind, depth, spares_root);
             }
@@ -147,10 +149,10 @@ impl Draw {
         bytes(message, number, &content);
     }
 
-    /// Fields of any kind, whatever the protocol says.
+    /// Appends fields of random wire types, ignoring the protocol's schema.
     fn fields(&mut self, message: &mut Vec<u8>, depth: u64, spares_root: bool) {
         for number in 1..=12 {
-            // The first fields say what most calls are about.
+            // Include the first three fields more often, because they hold the main arguments of most calls.
             if self.one_in(if number <= 3 { 4 } else { 2 }) || self.one_in(3) {
                 continue;
             }
@@ -203,10 +205,10 @@ impl Draw {
         }
     }
 
-    /// Transactions within transactions, down to where the decoder gives up, or just before.
+    /// Generates nested transactions to a random depth, which may be below or above the decoder's limit.
     fn nest(&mut self, message: &mut Vec<u8>) {
         for _ in 0..self.below(DEPTH_MAX) {
-            // The fourth kind of operation of a branch.
+            // Field 4 of `RequestOp` is `request_txn`, and field 2 of `TxnRequest` is `success`.
             let mut outer = Vec::new();
             bytes(&mut outer, 4, message);
             message.clear();
@@ -222,7 +224,8 @@ const COMPARISON: char = 'c';
 const PERMISSION: char = 'p';
 const WATCH: char = 'w';
 
-/// The kinds of a message's fields, from the first on; `m` is a message with one number in it.
+/// Returns the field types of the request for `call`, one character per field from field 1 on. The characters are the
+/// constants above, and `m` for a message with a single number.
 fn shape(call: &str) -> &'static str {
     match call {
         "Range" | "RangeStream" => "ttnnnnnnnnnnn",

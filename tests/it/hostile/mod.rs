@@ -1,8 +1,11 @@
-//! Messages that nobody with good intentions sends, tens of thousands of them, to real members: tokens of every shape, fields that are
-//! absent, empty, huge or of another kind, streams that never end. Each must be answered soon and without a fault of the
-//! member's own; and what got into the log must not stop a member that reads it again.
+//! Fuzz test that sends tens of thousands of malformed gRPC messages to a real member.
 //!
-//! `GATEHOUSE_HOSTILE_MESSAGES=1000000` sends more to each member, `GATEHOUSE_HOSTILE_SEED=7` others.
+//! The input includes tokens of every shape, fields that are missing, empty, huge or of the wrong type, and streams
+//! that never end. The member must answer each message promptly and without an internal error, and must be able to
+//! replay its log after a restart.
+//!
+//! `GATEHOUSE_HOSTILE_MESSAGES=1000000` sends more messages to each member. `GATEHOUSE_HOSTILE_SEED=7` changes the
+//! seed.
 
 mod message;
 mod raw;
@@ -20,22 +23,22 @@ use std::time::{Duration, Instant};
 use token::Tokens;
 use tonic::{Code, Status};
 
-/// Messages to each of the two members.
+/// Default number of messages that each test sends to its member.
 const MESSAGES: u64 = 26_000;
 
-/// Clients that send at the same time.
+/// Number of concurrent clients.
 const SENDERS: u64 = 24;
 
-/// Streams that stay open to the end.
+/// Number of watch streams that stay open while the messages are sent.
 const STREAMS: usize = 100;
 
-/// How long any answer may take, on a machine that is busy otherwise: what waits for the cluster ends after 7 s.
+/// Timeout for any response, with a margin for a loaded machine. The server's own request timeout is 7 s.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// How much a member may grow, bytes: the values that got in, and room for what is under way.
+/// Maximum growth of the member's memory, in bytes. It covers the accepted values and the requests in flight.
 const GROWTH_MAX: u64 = 300 << 20;
 
-/// Keys that protect nothing.
+/// Directory with test-only JWT signing keys.
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
 #[test]
@@ -67,7 +70,7 @@ fn outlives(tokens: &str) {
     assert!(grown < GROWTH_MAX, "the member grew by {grown} bytes");
     let root = block_on(Client::anonymous(&address).logged_in("root", "rootpw"));
     let held = block_on(held(&root, 0));
-    // Whatever is in the log is read again.
+    // The restart replays the messages that reached the log.
     cluster.members[0].kill();
     cluster.members[0].start();
     cluster.members[0].serves(2);
@@ -77,7 +80,7 @@ fn outlives(tokens: &str) {
     eprintln!("{sent:#?}, {grown} bytes more");
 }
 
-/// Sends all messages; gives how many got which code.
+/// Sends all messages and returns the number of responses by status code.
 async fn send_all(address: &str) -> BTreeMap<String, u64> {
     let anyone = Client::anonymous(address);
     enable(&anyone).await;
@@ -100,7 +103,7 @@ async fn send_all(address: &str) -> BTreeMap<String, u64> {
             *answers.entry(code).or_default() += count;
         }
     }
-    // Those streams have kept nobody from anything, and the member still takes others.
+    // The idle streams blocked no other call, and the member still accepts new streams.
     assert!(endless(address).await.is_some());
     drop(open);
     enable(&anyone).await;
@@ -108,7 +111,7 @@ async fn send_all(address: &str) -> BTreeMap<String, u64> {
     answers
 }
 
-/// Auth is on, and `root` can log in: some of the messages are an administrator's.
+/// Makes sure that auth is enabled and `root` can log in. Messages sent with root's token may have undone that.
 async fn enable(anyone: &Client) {
     if anyone.login("root", "rootpw").await.is_ok() {
         return;
@@ -125,10 +128,10 @@ async fn enable(anyone: &Client) {
     anyone.auth_enable(pb::AuthEnableRequest {}).await.ok();
 }
 
-/// How many messages a sender goes on with one login. Some of them end it.
+/// Number of messages after which a sender logs in again, because some messages invalidate its token.
 const RENEWAL: u64 = 40;
 
-/// One client's messages, one after the other.
+/// Sends `count` random messages in sequence, and returns the number of responses by status code.
 async fn send(
     address: String,
     tokens: Arc<Tokens>,
@@ -160,8 +163,8 @@ async fn send(
     answers.into_iter().collect()
 }
 
-/// Whether an answer is the client's own fault. What the member cannot explain it calls an internal error, and a member that is gone
-/// answers nothing.
+/// Whether the error was caused by the request. An internal error, except for a decoding failure, indicates a bug in
+/// the member. Unavailability or a timeout indicates that the member is down.
 fn is_a_refusal(status: &Status) -> bool {
     match status.code() {
         Code::Internal => status.message().contains("decode"),
@@ -170,7 +173,7 @@ fn is_a_refusal(status: &Status) -> bool {
     }
 }
 
-/// A stream whose client says something at most once, and listens no more.
+/// Opens a watch stream that sends one empty request and never reads a response.
 async fn endless(address: &str) -> Option<raw::Open> {
     let raw = Raw::new(address);
     let first = pb::WatchRequest {
@@ -180,8 +183,8 @@ async fn endless(address: &str) -> Option<raw::Open> {
         .await
 }
 
-/// What a member holds. The hash of its auth state is no part of it: that covers the uses of tokens, which members report in
-/// the background.
+/// Summary of a member's keys and auth data, for comparison across a restart. It excludes the auth hash, which covers
+/// token usage that members report in the background.
 #[derive(Debug, PartialEq)]
 struct Held {
     revision: i64,
@@ -191,7 +194,8 @@ struct Held {
     roles: Vec<String>,
 }
 
-/// What the member holds, its keys as of `revision`, 0 being now: a lease may end at any time, and its keys with it.
+/// Reads the member's state, with the keys at `revision` (0 for the latest). A fixed revision is needed because a lease
+/// may expire at any time and delete its keys.
 async fn held(root: &Client, revision: i64) -> Held {
     let hash = root.hash_kv(pb::HashKvRequest { revision }).await.unwrap();
     let status = root.auth_status(pb::AuthStatusRequest {}).await.unwrap();

@@ -1,4 +1,4 @@
-//! Calls whose messages are any bytes.
+//! gRPC client that sends arbitrary bytes as messages.
 
 use gatehouse::platform::{Channel, ChannelOptions};
 use http::uri::PathAndQuery;
@@ -7,7 +7,7 @@ use tokio_stream::{StreamExt as _, iter, pending};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Request, Status, Streaming};
 
-/// The service of a call.
+/// Returns the gRPC method path for the RPC named `call`.
 fn path(call: &str) -> PathAndQuery {
     let service = match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" => "KV",
@@ -22,10 +22,10 @@ fn path(call: &str) -> PathAndQuery {
     path.parse().expect("names of calls are letters")
 }
 
-/// A connection.
+/// gRPC connection that sends raw bytes instead of encoded messages.
 pub(super) struct Raw(Channel);
 
-/// A stream whose client neither ends it nor listens.
+/// Open gRPC stream that the client neither closes nor reads.
 pub(super) struct Open(#[expect(dead_code, reason = "it is held, not read")] Streaming<Bytes>);
 
 impl Raw {
@@ -33,7 +33,7 @@ impl Raw {
         Raw(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Sends one message, and waits for the first answer, or for the end.
+    /// Sends one message and waits for the first response or the end of the stream.
     pub(super) async fn call(
         &self,
         call: &str,
@@ -42,7 +42,7 @@ impl Raw {
     ) -> Result<(), Status> {
         let mut request = Request::new(iter([Bytes::from(message)]));
         if let Some((key, token)) = token {
-            // What no client library can send reaches no member.
+            // A token that is not a valid metadata value is dropped, because no client library could send it.
             if let Ok(value) = token.as_slice().try_into() {
                 request.metadata_mut().insert(key, value);
             }
@@ -53,7 +53,7 @@ impl Raw {
         answers.into_inner().message().await.map(drop)
     }
 
-    /// Opens a stream, says one thing and never another. `None` if the member refuses it.
+    /// Opens a stream, sends one message and leaves the stream open. Returns `None` if the member rejects the stream.
     pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<Open> {
         let messages = iter([Bytes::from(message)]).chain(pending());
         let mut client = tonic::client::Grpc::new(self.0.clone());
@@ -68,7 +68,7 @@ async fn ready(client: &mut tonic::client::Grpc<Channel>) -> Result<(), Status> 
     ready.map_err(|error| Status::unavailable(error.to_string()))
 }
 
-/// Takes bytes for messages.
+/// Codec that passes message bytes through unchanged.
 #[derive(Clone, Copy)]
 struct AnyBytes;
 

@@ -1,4 +1,4 @@
-//! Tokens of every shape, good ones among them: most messages would not get far without.
+//! Malformed tokens for the fuzz test. Most messages carry a valid token instead, so that they get past authentication.
 
 use super::KEYS;
 use super::message::Draw;
@@ -8,17 +8,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
-/// Where clients put tokens.
+/// Metadata keys under which clients send tokens.
 const PLACES: [&str; 2] = ["token", "authorization"];
 
-/// Longer than any server takes.
+/// Token length in bytes that exceeds every server limit.
 const TOO_LONG: usize = 40_000;
 
-/// Texts to draw from.
+/// Pool of malformed and unusual tokens.
 pub(super) struct Tokens(Vec<Vec<u8>>);
 
 impl Tokens {
-    /// Made of what a login of `root` gives now, and of what never was one.
+    /// Builds the pool from mutations of a fresh `root` token and from strings that were never valid.
     pub(super) async fn collect(anyone: &Client) -> Tokens {
         let good = anyone.login("root", "rootpw").await.unwrap_or_default();
         let (start, end) = good.split_at(good.len() / 2);
@@ -53,7 +53,7 @@ impl Tokens {
         Tokens(texts)
     }
 
-    /// One of them, or `good`, or none.
+    /// Returns a metadata key with the given valid token (70 %) or a token from the pool (20 %), or `None` (10 %).
     pub(super) fn draw(&self, draw: &mut Draw, good: &str) -> Option<(&'static str, Vec<u8>)> {
         let place = *draw.pick(&PLACES);
         match draw.below(10) {
@@ -64,11 +64,11 @@ impl Tokens {
     }
 }
 
-/// Signed tokens with claims that are wrong, missing or odd; some of them signed as they should be.
+/// Returns JWTs with wrong, missing or unusual claims and headers. Some of them have a valid signature.
 fn signed() -> Vec<String> {
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
     let right = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
-    // Whoever takes the method from the token takes the public key for a secret.
+    // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.
     let public = EncodingKey::from_secret(&read("rsa.pub"));
     let good = json!({ "username": "root", "revision": 1 });
     let claims = [

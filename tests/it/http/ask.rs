@@ -1,4 +1,4 @@
-//! One request over HTTP, and what comes back. HTTP/1.0, in which an answer ends with its connection.
+//! Minimal HTTP client for tests. It uses HTTP/1.0, so each response ends when the connection closes.
 
 use crate::harness::PATIENCE;
 use serde_json::Value;
@@ -6,17 +6,17 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
-/// What a server answered.
+/// Status, headers and body of an HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
-    /// Lines in the order in which they came.
+    /// Header lines in the order in which they were received.
     pub(crate) headers: Vec<String>,
     pub(crate) body: String,
 }
 
 impl Answer {
-    /// What the text of an answer says.
+    /// Parses the raw text of an HTTP response.
     pub(crate) fn read(text: &str) -> Answer {
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text, ""));
         let mut lines = head.split("\r\n").map(str::to_owned);
@@ -42,11 +42,11 @@ impl Answer {
     }
 }
 
-/// Sends bytes as they are, and gives all that comes until the server closes the connection.
+/// Sends `request` unchanged, and returns everything received until the server closes the connection.
 pub(crate) fn send(address: &str, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // Whoever refuses a request need not read all of it.
+    // A write error is ignored, because the server may reject a request without reading all of it.
     let _ = stream.write_all(request);
     let (mut answer, mut part) = (Vec::new(), [0; 4096]);
     while let Ok(count @ 1..) = stream.read(&mut part) {
@@ -55,7 +55,8 @@ pub(crate) fn send(address: &str, request: &[u8]) -> String {
     String::from_utf8(answer).unwrap()
 }
 
-/// Asks; `headers` are whole lines.
+/// Sends one request, given as `METHOD /path`, and returns the response. Each element of `headers` is a whole header
+/// line.
 pub(crate) fn ask(address: &str, what: &str, headers: &[&str], body: &str) -> Answer {
     let mut request = format!("{what} HTTP/1.0\r\nHost: {address}\r\n");
     for header in headers {
@@ -65,7 +66,7 @@ pub(crate) fn ask(address: &str, what: &str, headers: &[&str], body: &str) -> An
     Answer::read(&send(address, request.as_bytes()))
 }
 
-/// What Debian's `curl` prints.
+/// Runs Debian's `curl` with `arguments` and returns its standard output.
 pub(crate) fn curl(arguments: &[&str]) -> String {
     let curl = Command::new("curl")
         .args(["-sS", "--noproxy", "*", "--max-time", "20"])

@@ -1,4 +1,4 @@
-//! etcd's calls as JSON: the same requests to the server and to Debian's `etcd`, one after the other.
+//! Tests of the JSON gateway. The main test sends the same sequence of requests to Gatehouse and to Debian's `etcd`.
 
 use super::ask::{Answer, ask, curl};
 use crate::certificates::{TLS, member_flags, with};
@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Who asks, what below `/v3/`, and with which body: what stands in single quotes there is sent in base64.
+/// Requests as (user, path below `/v3/`, body). Bodies are JSON with single quotes, and their bytes fields are
+/// base64-encoded before sending.
 #[rustfmt::skip]
 const ROWS: &[(&str, &str, &str)] = &[
     ("", "kv/put", "{'key':'foo','value':'bar'}"),
@@ -95,10 +96,10 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("", "no/such/path", "{}"),
 ];
 
-/// Fields that hold bytes, and so are sent in base64.
+/// Names of the fields that hold bytes and are therefore sent in base64.
 const BYTES: [&str; 4] = ["key", "value", "range_end", "rangeEnd"];
 
-/// JSON of a row's body.
+/// Converts a body from `ROWS` to the JSON that is sent.
 fn body(text: &str) -> String {
     if text.is_empty() {
         return String::new();
@@ -125,7 +126,7 @@ fn encode(json: &mut Value) {
     }
 }
 
-/// Takes out what two clusters cannot agree on, and the field that later releases of etcd have as well.
+/// Removes the fields that differ between any two clusters, and `details`, which only later etcd releases have.
 fn comparable(json: &mut Value) {
     match json {
         Value::Object(fields) => {
@@ -139,7 +140,7 @@ fn comparable(json: &mut Value) {
     }
 }
 
-/// One server, and the tokens it gave.
+/// JSON gateway client for one server, with a cache of tokens by user.
 struct Server {
     address: String,
     tokens: BTreeMap<&'static str, String>,
@@ -170,7 +171,7 @@ impl Server {
     }
 }
 
-/// Status and content, but for what `docs/differences.md` says about HTTP.
+/// Returns the status and body of a response, without the HTTP differences that `docs/differences.md` lists.
 fn seen(answer: &Answer) -> (u16, Value) {
     let text = || Value::String(answer.body.clone());
     let mut json = serde_json::from_str(&answer.body).unwrap_or_else(|_| text());
@@ -229,7 +230,7 @@ fn a_token_that_is_none_is_refused_with_a_status_on_every_call() {
         let refused = seen(&server.call("nobody", path, text));
         assert_eq!(refused, (401, expected.clone()), "{path}");
     }
-    // Browsers and libraries put a word before it.
+    // Browsers and HTTP libraries put `Bearer` before the token.
     let token = server.token("alice");
     let header = format!("Authorization: Bearer {token}");
     let found = ask(
@@ -241,7 +242,7 @@ fn a_token_that_is_none_is_refused_with_a_status_on_every_call() {
     assert_eq!(found.status, 200, "{found:?}");
 }
 
-/// It would be that of whatever stands between a browser and the member.
+/// The certificate might belong to a proxy between the browser and the member, so its CN must not identify the caller.
 #[test]
 fn a_certificate_with_a_name_is_no_identity() {
     let certificate = format!("{TLS}/member.crt");

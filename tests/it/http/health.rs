@@ -1,4 +1,4 @@
-//! Health and version, on the clients' port and on ports of their own.
+//! Tests of the health and version endpoints, on the client port and on dedicated ports.
 
 use super::ask::{ask, curl, send};
 use crate::certificates::{TLS, member_flags};
@@ -9,7 +9,7 @@ use std::path::Path;
 
 const WELL: &str = r#"{"health":"true","reason":""}"#;
 
-/// Who may ask nothing else may ask this.
+/// The health endpoints serve anonymous callers even while auth is enabled.
 #[test]
 fn health_needs_no_token() {
     let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
@@ -44,7 +44,7 @@ fn an_alarm_is_named_and_can_be_left_out() {
     assert_eq!(health("/readyz").status, 200);
 }
 
-/// The version that `etcdctl` shows.
+/// The version must be the one that `etcdctl endpoint status` prints.
 #[test]
 fn the_version_is_the_one_that_clients_of_grpc_are_told() {
     let cluster = Cluster::start_in_memory(&[]);
@@ -98,7 +98,7 @@ fn ports_for_metrics_and_for_http_answer_nothing_else() {
     assert_eq!(status(&metrics, "GET /version"), 404);
     assert_eq!(status(&http, "GET /health"), 200);
     assert_eq!(status(&http, "GET /version"), 200);
-    // There, clients speak gRPC alone.
+    // With a separate HTTP port, the client port serves only gRPC.
     assert_eq!(send(&clients, b"GET /health HTTP/1.0\r\n\r\n"), "");
     Etcdctl::anonymous(&clients).run("put a b").says("OK\n");
     let elsewhere = Etcdctl::anonymous(&http).with_flags("--command-timeout=2s");

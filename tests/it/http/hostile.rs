@@ -1,4 +1,4 @@
-//! Requests over HTTP that nobody with good intentions sends, and pages of strangers.
+//! Tests of malformed, oversized and stalled HTTP requests, and of the CORS and host checks.
 
 use super::ask::{Answer, ask, send};
 use crate::harness::{Cluster, PATIENCE};
@@ -59,7 +59,7 @@ fn requests_that_never_end_hold_up_nobody() {
     drop(open);
 }
 
-/// What a member's memory may grow by, whatever is sent to it.
+/// Maximum growth of a member's memory under any input, in bytes.
 const GROWTH_BYTES_MAX: u64 = 256 << 20;
 
 #[test]
@@ -87,7 +87,7 @@ fn whatever_does_not_end_is_refused_within_bounds() {
     ] {
         let start = Instant::now();
         let answer = send(&address, request.as_bytes());
-        // Who is still sending may find the connection closed before it has read why.
+        // A client that is still sending may see the connection close before it can read the error.
         if !answer.is_empty() {
             let answer = Answer::read(&answer);
             assert!(expected.contains(&answer.status), "{what}: {answer:?}");
@@ -102,7 +102,7 @@ fn whatever_does_not_end_is_refused_within_bounds() {
 #[test]
 fn ten_thousand_idle_connections_are_in_nobodys_way() {
     const CONNECTIONS: usize = 10_000;
-    // Both ends are on this machine, and the server has its own limit.
+    // The test needs a file descriptor for the client end of each connection. The server has its own limit.
     rlimit::increase_nofile_limit(u64::MAX).unwrap();
     let cluster = Cluster::start_in_memory(&[]);
     let (member, address) = (&cluster.members[0], cluster.members[0].address());

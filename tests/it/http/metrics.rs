@@ -1,4 +1,4 @@
-//! `/metrics`, as Prometheus, dashboards and alerts made for etcd read it.
+//! Tests that `/metrics` is compatible with Prometheus and with dashboards and alerts made for etcd.
 
 use super::ask::ask;
 use crate::etcd::{Etcd, Version};
@@ -10,10 +10,10 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// A name's type and labels.
+/// Type and label names of a metric family.
 type Shape = (String, BTreeSet<String>);
 
-/// What a member answers.
+/// Response of one `/metrics` request, with the schema of each metric family.
 struct Metrics {
     text: String,
     shapes: BTreeMap<String, Shape>,
@@ -34,7 +34,7 @@ impl Metrics {
                 shapes.insert(family.to_owned(), (kind.to_owned(), BTreeSet::new()));
                 name = family;
             } else if let Some((_, labels)) = line.split_once('{') {
-                // No value has a comma or a quotation mark in it.
+                // This parser assumes that no label value contains a comma or a quotation mark.
                 let labels = labels.split("=\"").filter_map(|part| {
                     let label = part.rsplit([',', '{']).next()?;
                     (!label.contains('"')).then(|| label.to_owned())
@@ -45,7 +45,7 @@ impl Metrics {
         Metrics { text, shapes }
     }
 
-    /// The sum of all values whose line begins with `name` and has each of `labels` in it.
+    /// Returns the sum of all samples of the metric `name` whose line contains each of `labels`.
     fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let lines = self.text.lines().filter(|line| {
             let rest = line.strip_prefix(name);
@@ -63,7 +63,8 @@ impl Metrics {
     }
 }
 
-/// The rows of a table of `docs/metrics.md`: the names in the first cell, and the other cells.
+/// Parses the table in `docs/metrics.md` whose header starts with `head`. Returns the code spans of the first and
+/// second cell of each row.
 fn rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
     let document = fs::read_to_string(document).unwrap();
@@ -98,7 +99,7 @@ fn the_document_lists_what_is_served() {
     assert_eq!(served, listed);
 }
 
-/// Whether a name fits a pattern with `*` in it.
+/// Whether `name` matches `pattern`, in which `*` is a wildcard.
 fn fits(name: &str, pattern: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return name == pattern;
@@ -117,7 +118,7 @@ fn what_etcd_serves_is_served_alike_or_explained() {
     let etcd = Etcd::start_in(scratch(), 2, &["--metrics=extensive".to_owned()]);
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
     let own = Metrics::of(&cluster.members[0].address());
-    // It knows the way to its peer only after a while.
+    // etcd exports the peer round-trip metric only after a while.
     let theirs = eventually("etcd's peer", || {
         let metrics = Metrics::of(&etcd.address());
         let name = "etcd_network_peer_round_trip_time_seconds";
@@ -191,7 +192,7 @@ fn values_follow_what_happens_and_name_nobody() {
     for word in ["alice", "foo", "reader", "secret", "rootpw"] {
         assert!(!after.text.contains(word), "{word}");
     }
-    // How long calls take costs a little, and is told only where that is asked for.
+    // The latency histogram has a small cost, so it is exported only with `--metrics=extensive`.
     assert!(!after.shapes.contains_key("grpc_server_handling_seconds"));
 }
 
@@ -223,7 +224,7 @@ fn watches_and_leases_are_counted() {
     ] {
         assert_eq!(metrics.sum(name, &[]), expected, "{name}");
     }
-    // The difference is what dashboards show as open streams.
+    // Dashboards compute the number of open streams as started minus handled.
     let streams = |name| metrics.sum(name, &["etcdserverpb.Watch", "bidi_stream"]);
     let open = streams("grpc_server_started_total") - streams("grpc_server_handled_total");
     assert_eq!(open, 1.0);
@@ -289,7 +290,8 @@ fn promtool_finds_nothing_wrong_that_etcd_does_not_have() {
     }
 }
 
-/// What Debian's `promtool` (package `prometheus`) finds wrong with an answer, by name; `None` if it cannot be read at all.
+/// Returns the warnings of Debian's `promtool` (package `prometheus`) about the metrics, or `None` if it cannot parse
+/// them.
 fn complaints(metrics: &Metrics) -> Option<BTreeSet<String>> {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])
@@ -303,7 +305,7 @@ fn complaints(metrics: &Metrics) -> Option<BTreeSet<String>> {
     drop(input);
     let output = promtool.wait_with_output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
-    // 3 says that it can be read, and that names are not as good as they might be.
+    // Exit code 3 means that the input was parsed but has lint warnings.
     let is_read = matches!(output.status.code(), Some(0 | 3));
     is_read.then(|| said.lines().map(ToOwned::to_owned).collect())
 }

@@ -1,4 +1,4 @@
-//! What is asked over HTTP by programs that speak no gRPC.
+//! Tests of the HTTP endpoints that clients use without gRPC.
 
 pub(crate) mod ask;
 mod gateway;

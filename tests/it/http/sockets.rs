@@ -1,4 +1,4 @@
-//! Calls over a WebSocket, as web pages make them; etcd's answers are the same.
+//! Tests of gateway calls over WebSocket, as browsers make them. One test also runs against etcd.
 
 use super::ask::ask;
 use crate::etcd::{Etcd, Version};
@@ -8,14 +8,15 @@ use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
-/// What a message is: a text, or the end.
+/// First byte of a final WebSocket text frame.
 const TEXT: u8 = 0x81;
+/// First byte of a WebSocket close frame.
 const CLOSE: u8 = 0x88;
 
-/// A page's end of a WebSocket.
+/// Minimal WebSocket client.
 struct Socket {
     stream: BufReader<TcpStream>,
-    /// The answer to the request that began it.
+    /// Status line and headers of the handshake response.
     head: String,
 }
 
@@ -37,7 +38,7 @@ impl Socket {
         Socket { stream, head }
     }
 
-    /// A client has to mask what it sends: here with zeros, which change nothing.
+    /// Sends a short text frame. Clients must mask their frames, so this uses an all-zero mask, which changes nothing.
     fn say(&mut self, text: &str) {
         let length = u8::try_from(text.len()).ok().filter(|length| *length < 126);
         let mut frame = vec![TEXT, 0x80 | length.expect("a short text"), 0, 0, 0, 0];
@@ -45,7 +46,7 @@ impl Socket {
         self.stream.get_mut().write_all(&frame).unwrap();
     }
 
-    /// The next message; `None` at the end, which not every server announces.
+    /// Returns the next message, or `None` when the connection ends. Not every server sends a close frame.
     fn hear(&mut self) -> Option<Value> {
         let mut head = [0; 2];
         if self.stream.read_exact(&mut head).is_err() || head[0] == CLOSE {
@@ -66,7 +67,7 @@ impl Socket {
     }
 }
 
-/// A watch that hears of a put, and a call with one answer.
+/// Checks a streaming call (a watch that sees a put) and a unary call (a range) over WebSocket.
 fn talk(address: &str) {
     let mut watch = Socket::open(address, "/v3/watch", "");
     assert!(watch.head.starts_with("HTTP/1.1 101 "), "{}", watch.head);
@@ -125,7 +126,7 @@ fn a_page_has_its_token_in_the_protocol() {
 fn a_websocket_that_its_client_leaves_ends_its_call() {
     let cluster = Cluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
-    // Whoever waits for a lock leaves its place when it goes.
+    // A lock waiter's key is deleted when its client disconnects.
     let mut holder = Socket::open(&address, "/v3/lock/lock", "");
     holder.say(r#"{"name":"bA=="}"#);
     assert!(holder.hear().unwrap()["key"].is_string());
@@ -152,7 +153,7 @@ fn a_websocket_ends_with_the_reason_at_what_is_no_request() {
         assert_eq!(refused["error"]["code"], 3, "{refused}");
         assert_eq!(watch.hear(), None);
     }
-    // A browser lets any page read what comes over a WebSocket.
+    // Browsers do not apply CORS to WebSockets, so the server must check the origin itself.
     let there = Socket::open(&address, "/v3/watch", "Origin: https://there.example\r\n");
     assert!(there.head.starts_with("HTTP/1.1 403 "), "{}", there.head);
 }

@@ -1,4 +1,4 @@
-//! Streams as JSON: each answer is a line that comes when it is known.
+//! Tests of streaming calls on the JSON gateway, which sends each response as one line as soon as it is ready.
 
 use super::ask::ask;
 use crate::harness::{Cluster, PATIENCE};
@@ -18,7 +18,7 @@ fn open(address: &str, path: &str, body: &str) -> BufReader<TcpStream> {
     BufReader::new(stream)
 }
 
-/// The next line that holds an answer.
+/// Returns the next line that contains a JSON response, skipping headers and chunk sizes.
 fn line(stream: &mut BufReader<TcpStream>) -> String {
     loop {
         let mut line = String::new();

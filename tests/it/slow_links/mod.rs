@@ -1,4 +1,4 @@
-//! Clusters whose members are far apart or have little bandwidth.
+//! Tests of clusters with high latency or low bandwidth between members.
 
 mod relay;
 mod relayed_cluster;

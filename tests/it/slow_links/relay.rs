@@ -1,4 +1,4 @@
-//! A TCP relay on loopback that delays and throttles what passes through it.
+//! TCP relay on loopback that adds latency and limits bandwidth.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-/// Bytes that a connection sends on a throttled link before the next one has its turn.
+/// Number of bytes that one connection sends on a throttled link before another connection can send.
 const PACKET_BYTES: usize = 4 << 10;
 
-/// Bytes read at a time on a link without a limit.
+/// Number of bytes read at a time on a link without a bandwidth limit.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Properties of the network in front of a member.
+/// Latency and bandwidth of the emulated network link to a member.
 #[derive(Clone, Copy)]
 pub(crate) struct Link {
     pub(crate) round_trip: Duration,
@@ -30,7 +30,7 @@ impl Link {
     }
 }
 
-/// Forwards connections to a port on loopback until it is dropped.
+/// TCP relay that forwards connections to a loopback port until it is dropped.
 pub(crate) struct Relay {
     pub(crate) port: u16,
     stopped: Arc<AtomicBool>,
@@ -50,7 +50,7 @@ impl Relay {
                 }
                 let [inbound, outbound] = busy_until.clone();
                 spawn(move || {
-                    // The handshake of TCP takes a round trip.
+                    // Emulate the round trip of the TCP handshake.
                     sleep(link.round_trip);
                     let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, target_port)) else {
                         return;
@@ -68,7 +68,7 @@ impl Relay {
 impl Drop for Relay {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::Relaxed);
-        // Wakes the thread that accepts.
+        // Connect once to wake the thread that is blocked in `accept`.
         let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port));
     }
 }

@@ -1,4 +1,5 @@
-//! Members that reach each other through relays, while clients reach them directly. Gatehouse and etcd take the same flags.
+//! Test cluster whose members reach each other through relays, while clients connect directly. It can run Gatehouse or
+//! etcd, because both accept the same flags.
 
 use super::relay::{Link, Relay};
 use crate::client::Client;
@@ -12,18 +13,18 @@ use tempfile::TempDir;
 
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// Start-up options of a cluster.
+/// Startup options of a `RelayedCluster`.
 #[derive(Clone, Copy)]
 pub(crate) struct Setup {
     pub(crate) members: usize,
     pub(crate) link: Link,
-    /// Election timeout; the heartbeat interval is a tenth of it.
+    /// Election timeout in milliseconds. The heartbeat interval is a tenth of it.
     pub(crate) election_ms: u64,
     pub(crate) peer_tls: bool,
 }
 
 impl Setup {
-    /// Three members with the default timeouts and without TLS.
+    /// Returns options for three members with the default timeouts and without TLS.
     pub(crate) fn over(link: Link) -> Setup {
         Setup {
             members: 3,
@@ -34,9 +35,9 @@ impl Setup {
     }
 }
 
-/// A running cluster, which is killed when it is dropped.
+/// Running cluster whose peer traffic passes through relays. Dropping it kills the members.
 pub(crate) struct RelayedCluster {
-    /// `host:port` of each member, for clients.
+    /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
     children: Vec<Child>,
     _relays: Vec<Relay>,
@@ -44,7 +45,7 @@ pub(crate) struct RelayedCluster {
 }
 
 impl RelayedCluster {
-    /// Starts the members with `program`, and does not wait for them.
+    /// Starts the members with `program`, without waiting for them to become ready.
     pub(crate) fn start(program: fn() -> Command, setup: Setup) -> RelayedCluster {
         let directory = TempDir::new().unwrap();
         let scheme = if setup.peer_tls { "https" } else { "http" };
@@ -94,7 +95,8 @@ impl RelayedCluster {
         Client::over(self.channel(member))
     }
 
-    /// A connection without pings, because etcd disconnects a client that keeps pinging during a long call.
+    /// Opens a channel without keepalive pings, because etcd disconnects a client that keeps pinging during a long
+    /// call.
     pub(crate) fn channel(&self, member: usize) -> Channel {
         let options = ChannelOptions {
             keepalive: None,
@@ -103,7 +105,8 @@ impl RelayedCluster {
         Channel::new(&self.addresses[member], options)
     }
 
-    /// Waits until every member serves a linearizable read, and returns the leader's position; `None` after [`PATIENCE`].
+    /// Waits until every member serves a linearizable read, and returns the leader's index. Returns `None` after
+    /// [`PATIENCE`].
     pub(crate) async fn formed(&self) -> Option<usize> {
         let start = Instant::now();
         while start.elapsed() < PATIENCE {
@@ -132,7 +135,7 @@ impl RelayedCluster {
 impl Drop for RelayedCluster {
     fn drop(&mut self) {
         for (at, child) in self.children.iter_mut().enumerate() {
-            // It may have ended already.
+            // Errors are ignored because the process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
             if std::thread::panicking() {

@@ -1,26 +1,26 @@
-//! Files that know each other in a circle can only be understood all at once. This follows every path in a crate's sources to
-//! the file that it leads to:
-//! - A name that a file has imported leads on to where it comes from. So a `mod.rs` that joins its folder stands in no
-//!   circle, and one that defines what its own files need does.
-//! - To declare a module is not to know it, nor is to hand on its names with `pub use`.
-//! - A folder knows what any file in it knows, and stands in a circle with what lies beside it if there is a way back.
-//! - Tests may ask everybody, and methods are not followed: a type may have `impl` blocks in several files.
+//! Detects dependency cycles between files and between folders, because the files in a cycle can only be understood
+//! together. Every path in a crate's sources is resolved to the file that defines it:
+//! - An imported name resolves to its origin. So a `mod.rs` that only re-exports its folder is in no cycle, but one
+//!   that defines items for its own submodules can be.
+//! - Neither declaring a module nor re-exporting its names with `pub use` counts as a dependency.
+//! - A folder has the dependencies of all its files, and can form a cycle with sibling files and folders.
+//! - Tests are exempt. Method calls are not followed, because a type may have `impl` blocks in several files.
 
 use super::{Source, assert_none, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Names with `::` between them; a module's begins at the crate's root.
+/// Segments of a Rust path. The path of a module starts at the crate root.
 type Path = Vec<String>;
 
 struct File {
     path: String,
-    /// Paths that it follows itself.
+    /// Paths that the file uses, excluding re-exports.
     follows: BTreeSet<Path>,
-    /// By name: what it has from elsewhere.
+    /// Full path of each name that the file imports.
     imports: BTreeMap<String, Path>,
 }
 
-/// A crate's files by their modules.
+/// Source files of one crate, by module path.
 struct Files(BTreeMap<Path, File>);
 
 impl Files {
@@ -39,7 +39,7 @@ impl Files {
         Files(files.collect())
     }
 
-    /// The module whose file says what `path` means in `module`; `None` for another crate's.
+    /// Returns the module that defines `path` as used in `module`, or `None` if the path belongs to another crate.
     fn target(&self, module: &[String], path: &[String]) -> Option<Path> {
         let mut at = match path.first()?.as_str() {
             "crate" => Path::new(),
@@ -66,7 +66,7 @@ impl Files {
         self.0.contains_key(&child).then_some(child)
     }
 
-    /// Which files each file leads to.
+    /// Returns the modules that each module depends on.
     fn known(&self) -> BTreeMap<Path, BTreeSet<Path>> {
         let known = |(module, file): (&Path, &File)| {
             let targets = file
@@ -79,7 +79,7 @@ impl Files {
         self.0.iter().map(known).collect()
     }
 
-    /// Each step of a circle of files: which leads to which.
+    /// Returns the dependency edges, as (from, to) file paths, that are part of a cycle.
     fn circles(&self) -> Vec<(&str, &str)> {
         let steps = steps_of_circles(&self.known()).into_iter();
         steps
@@ -87,7 +87,8 @@ impl Files {
             .collect()
     }
 
-    /// Likewise for what lies side by side in a folder, where a folder knows whatever a file in it knows.
+    /// Returns the dependency edges between sibling files and folders that are part of a cycle. A folder has the
+    /// dependencies of all its files.
     fn circles_of_folders(&self) -> Vec<(String, String)> {
         let known = self.known();
         let folders = self.0.keys().flat_map(|module| {
@@ -116,7 +117,7 @@ impl Files {
     }
 }
 
-/// The steps of `known` from which a way leads back.
+/// Returns the edges of a dependency graph that are part of a cycle.
 fn steps_of_circles(known: &BTreeMap<Path, BTreeSet<Path>>) -> Vec<(Path, Path)> {
     let leads_to = |from: &Path, to: &Path| {
         let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
@@ -156,7 +157,8 @@ impl File {
             let (before, visibility, tree) = import.unwrap_or((statement.len(), "", ""));
             file.follows.extend(inline(&statement[..before]));
             for path in leaves(tree) {
-                // What a function or a module within the file imports is no name of the file's.
+                // An indented `use` belongs to a function or an inline module, so it does not import a name into the
+                // file's scope.
                 if let Some(name) = path.last().filter(|_| !visibility.starts_with(' ')) {
                     file.imports.insert(name.clone(), path.clone());
                 }
@@ -169,7 +171,7 @@ impl File {
     }
 }
 
-/// The paths of a `use`: `a::{b, c::d}` has `a::b` and `a::c::d`.
+/// Expands a `use` tree into its paths: `a::{b, c::d}` yields `a::b` and `a::c::d`.
 fn leaves(tree: &str) -> Vec<Path> {
     let Some((stem, group)) = tree.split_once('{') else {
         let path = tree.split(" as ").next().unwrap_or_default();
@@ -198,7 +200,7 @@ fn leaves(tree: &str) -> Vec<Path> {
         .collect()
 }
 
-/// The paths in other code, but for those of `pub(in …)`.
+/// Returns the paths in code outside `use` statements, except those in `pub(in …)`.
 fn inline(code: &str) -> Vec<Path> {
     let code = code.replace("pub(in crate::", "pub(");
     let words = code.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
@@ -238,7 +240,7 @@ fn no_circle_of_folders() {
     assert_none("folders know each other in a circle", found);
 }
 
-/// The search itself, on a crate of four files.
+/// Tests the cycle detection itself, on a synthetic crate of four files.
 #[test]
 fn a_circle_is_found_through_every_kind_of_path() {
     let check = |one: &str, other: &str, expected: bool| {
@@ -283,7 +285,7 @@ fn a_circle_is_found_through_every_kind_of_path() {
     check("use super::Own;", "", false);
 }
 
-/// Where no two files know each other, their folders may.
+/// Folders can form a cycle even if no files do.
 #[test]
 fn a_circle_of_folders_is_found_at_any_depth() {
     let check = |uses: &[(&str, &str)], expected: &[(&str, &str)]| {

@@ -1,11 +1,11 @@
-//! Which modules may name which: they stand in layers.
+//! Checks that each top-level module uses only the modules that its layer allows.
 
 use super::{Source, assert_none, sources};
 use std::fs;
 use std::path::Path;
 
-/// Modules in layers: `(module, those beside it that it may name)`. A row names rows above it only, and what has no row may
-/// be named by nobody.
+/// Layering table with rows of `(module, sibling modules that it may use)`. A row may list only modules from earlier
+/// rows. A module without a row may not be used by any listed module.
 type Layers = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &Layers = &[
@@ -78,7 +78,7 @@ const JUDGE: &Layers = &[
     ("marks", &["clocks", "record", "model", "text"]),
 ];
 
-/// The server's rooms: what stands to the left in ARCHITECTURE.md's picture may know what stands to the right.
+/// Layers of the server. A module may use the modules to its right in the diagram in ARCHITECTURE.md.
 const SERVER: &Layers = &[
     ("planted", &[]),
     ("bolt", &[]),
@@ -134,7 +134,7 @@ const SERVER: &Layers = &[
     ),
 ];
 
-/// What the simulator and `gatehouse-live` share.
+/// Layers of `sim/clients`, which the simulator and `gatehouse-live` share.
 const CLIENTS: &Layers = &[
     ("chance", &[]),
     ("plan", &[]),
@@ -146,7 +146,7 @@ const CLIENTS: &Layers = &[
     ("fuzz", &["chance", "plan"]),
 ];
 
-/// The simulator's rooms. `cli` is the program's own, which knows the rest as the crate `gatehouse_sim`.
+/// Layers of the simulator. `cli` belongs to the binary, and uses the other modules through the crate `gatehouse_sim`.
 const SIMULATOR: &Layers = &[
     ("run", &[]),
     ("shrink", &["run"]),
@@ -154,7 +154,7 @@ const SIMULATOR: &Layers = &[
     ("cli", &[]),
 ];
 
-/// Whether `path`, below the folder of the modules, belongs to `module`.
+/// Whether `path`, relative to the crate's source folder, belongs to `module`.
 fn is_of(module: &str, path: &str) -> bool {
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }
@@ -174,7 +174,7 @@ fn assert_layers(folder: &str, layers: &Layers) {
         );
         let mut found = Vec::new();
         for source in sources.iter().filter(own) {
-            // Tests may ask everybody.
+            // Tests may use any module.
             if source.path.contains("tests") || source.path.ends_with("mutations.rs") {
                 continue;
             }
@@ -216,7 +216,7 @@ fn the_server_has_no_circle_of_rooms() {
     assert_layers("src", SERVER);
 }
 
-/// A module that the map leaves out is one that nobody finds.
+/// Readers will not find a module that ARCHITECTURE.md omits.
 #[test]
 fn the_map_names_every_room() {
     let map = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));

@@ -1,5 +1,5 @@
-//! The rules that keep the layers apart, as a test: what ARCHITECTURE.md states as absences is looked for here in the
-//! sources themselves. A rule that is broken is reported with file and line.
+//! Checks the source code against the rules in ARCHITECTURE.md that a text search can verify. Each violation is
+//! reported with its file and, where it applies, its line.
 
 mod circles;
 mod layers;
@@ -7,7 +7,7 @@ mod layers;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file this long opens by saying why; see `opens_with_its_reason`.
+/// Maximum number of lines in a file, unless its header explains the length (see `opens_with_its_reason`).
 const LINES_MAX: usize = 600;
 
 struct Source {
@@ -40,7 +40,8 @@ fn sources(folders: &[&str]) -> Vec<Source> {
     found
 }
 
-/// Lines of code that hold one of `words`, without comments and without this file.
+/// Returns the lines of code in `folders` that contain one of `words`. Skips comments, this file, and paths that start
+/// with an entry of `except`.
 fn offenders(folders: &[&str], words: &[&str], except: &[&str]) -> Vec<String> {
     let mut lines = Vec::new();
     for source in sources(folders) {
@@ -120,7 +121,7 @@ fn judge_shares_nothing_with_the_server() {
     }
 }
 
-/// `docs/behaviours.md` promises that a test says so.
+/// `docs/behaviours.md` names the tests for each rule, and promises that a test checks their existence.
 #[test]
 fn every_promised_behaviour_has_its_test() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
@@ -148,7 +149,7 @@ fn every_promised_behaviour_has_its_test() {
 fn one_file_names_status_codes() {
     let except = [
         "src/api/grpc/status.rs",
-        // A client, which reads them.
+        // The mirror is a gRPC client, so it reads status codes.
         "src/program/mirror",
         "src/pb/",
         "src/platform",
@@ -191,7 +192,7 @@ fn time_and_chance_come_from_the_platform() {
         "getrandom::",
     ];
     let mut found = offenders(&["src"], &words, &["src/platform"]);
-    // `tokio::time::Instant` is simulated and may be named; the standard library's may not, however it is imported.
+    // `tokio::time::Instant` is simulated and therefore allowed. `std::time::Instant` is not, even in a grouped import.
     found.extend(
         offenders(&["src"], &["use std::time::{"], &["src/platform"])
             .into_iter()
@@ -299,8 +300,8 @@ fn a_module_with_a_folder_stands_in_it() {
 
 #[test]
 fn the_simulator_speaks_in_words() {
-    // A struct in its debug form is no sentence, and changes with every field. A type's debug form may still be a key
-    // (`problem.rs`), the name of a gRPC code (`outcome.rs`), or talk of tests (`order/`).
+    // Debug output is hard to read and changes whenever a field does. It is allowed as a map key (`problem.rs`), as the
+    // name of a gRPC code (`outcome.rs`), and in test diagnostics (`order/`).
     let except = [
         "sim/judge/src/search/problem.rs",
         "sim/judge/src/search/order/mod.rs",
@@ -324,7 +325,7 @@ fn the_simulator_speaks_in_words() {
 
 #[test]
 fn passwords_have_no_display() {
-    // A secret type that can be printed will be printed.
+    // A secret type that implements `Display` would end up in a log sooner or later.
     let found = offenders(
         &["src"],
         &[
@@ -338,7 +339,7 @@ fn passwords_have_no_display() {
     assert_none("secrets cannot be displayed", found);
 }
 
-/// An exemption of the checker stands only as long as the manual allows the behaviour.
+/// Each exemption in the checker is valid only while the manual documents the behaviour that it allows.
 #[test]
 fn every_exemption_quotes_the_manual() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");

@@ -1,9 +1,9 @@
-//! Users, roles, and the switch.
+//! Tests of v2 users and roles, and of enabling and disabling v2 auth.
 
 use super::both::Both;
 use serde_json::{Value, json};
 
-/// Adds or changes a user or a role.
+/// Creates or updates the user or role `name` with a PUT request.
 fn put(both: &Both, what: &str, name: &str, body: Value) -> (u16, Value) {
     both.says(&format!("PUT /v2/auth/{what}/{name}"), &body.to_string())
 }
@@ -37,7 +37,7 @@ fn a_change_of_nothing_makes_a_list_that_nobody_made_an_empty_one() {
     assert_eq!(status, 400, "{answer}");
 }
 
-/// Of each list that a request has: missing, `null` or empty, which clients tell apart.
+/// Each list in a request can be missing, `null` or empty, and clients distinguish these cases.
 #[test]
 fn an_empty_list_is_answered_as_it_was_sent() {
     let both = Both::start();
@@ -59,7 +59,7 @@ fn an_empty_list_is_answered_as_it_was_sent() {
             let (status, answer) = put(&both, "users", &user, body.clone());
             let expected = list.as_ref().unwrap_or(&Value::Null);
             assert_eq!((status, &answer["roles"]), (201, expected), "{body}");
-            // What is said again changes a password, and makes a list of none.
+            // Repeating the request changes the password, and turns `null` roles into an empty list.
             let (_, answer) = put(&both, "users", &user, body);
             assert_eq!(answer["roles"], json!([]));
             both.says(&format!("GET /v2/auth/users/{user}"), "");
@@ -113,7 +113,7 @@ fn a_role_is_not_granted_twice_nor_taken_from_who_has_it_not() {
         user(&both, json!({ "user": "u", "revoke": ["role1", "role2"] })).0,
         409
     );
-    // None of either has happened.
+    // Neither rejected request was applied in part.
     let (_, answer) = user(
         &both,
         json!({ "user": "u", "grant": ["x"], "revoke": ["x"], "password": "n" }),
@@ -332,7 +332,7 @@ fn a_body_that_is_no_json_is_refused() {
         assert_eq!(status, 400, "{body}");
     }
     assert_eq!(both.says("PUT /v2/auth/roles/r", "not json").0, 400);
-    // What follows on the first value does not count, nor do fields that nobody knows.
+    // Unknown fields and any text after the first JSON value are ignored.
     let body = r#"{"user":"u","password":"pw","more":[1]} and more"#;
     assert_eq!(both.says("PUT /v2/auth/users/u", body).0, 201);
 }
@@ -406,7 +406,7 @@ fn a_list_of_users_leaves_out_roles_that_there_are_not() {
     assert_eq!(both.says("GET /v2/auth/users/u", "").0, 404);
 }
 
-/// As etcd's own end-to-end tests do it.
+/// Follows the steps of etcd's own end-to-end tests.
 #[test]
 fn etcdctl_manages_users_and_roles() {
     let both = Both::start();

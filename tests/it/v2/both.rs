@@ -1,5 +1,8 @@
-//! The same request to the server and to Debian's `etcd --enable-v2`, where that is installed: both must answer alike. Two stores
-//! count their changes from different numbers, so that what they say of those is compared from a common beginning on.
+//! Sends each v2 request to Gatehouse and, if it is installed, to Debian's `etcd --enable-v2`, and asserts equal
+//! responses.
+//!
+//! The two stores start at different indexes, so indexes are compared relative to each store's index at the start of
+//! the test.
 
 use crate::etcd::{Etcd, Version};
 use crate::harness::Cluster;
@@ -9,21 +12,21 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use std::thread;
 
-/// One server, and the number of its last change when a test begins.
+/// Server under test, with its store index at the start of the test.
 struct Server {
     name: &'static str,
     address: String,
     base: u64,
 }
 
-/// Both of them; the second one only where it is installed.
+/// Gatehouse member and, if etcd is installed, an etcd member, whose v2 responses are compared.
 pub(super) struct Both {
     servers: Vec<Server>,
-    /// Ends them.
+    /// Server processes, which are killed on drop.
     _running: (Cluster, Option<Etcd>),
 }
 
-/// The header that says who asks.
+/// Returns the header line for HTTP Basic authentication.
 pub(crate) fn basic(user: &str, password: &str) -> String {
     let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
     format!("Authorization: Basic {encoded}")
@@ -41,7 +44,8 @@ impl Both {
         let mut servers = vec![("gatehouse", cluster.members[0].address())];
         servers.extend(etcd.iter().map(|etcd| ("etcd", etcd.address())));
         let server = |(name, address): (&'static str, String)| {
-            // Etcd's first change of users or roles counts as several.
+            // etcd's first change to users or roles advances the index by more than one, so make it before reading the
+            // base index.
             let role = r#"{"role":"first"}"#;
             ask(&address, "PUT /v2/auth/roles/first", &[], role);
             ask(&address, "DELETE /v2/auth/roles/first", &[], "");
@@ -60,22 +64,26 @@ impl Both {
         }
     }
 
-    /// Where the server is reached.
+    /// Returns the client address of Gatehouse.
     pub(super) fn address(&self) -> &str {
         &self.servers[0].address
     }
 
-    /// Where each is reached, the server first.
+    /// Returns the client addresses of both servers, Gatehouse first.
     pub(super) fn addresses(&self) -> impl Iterator<Item = &str> {
         self.servers.iter().map(|server| server.address.as_str())
     }
 
-    /// What both answer to a form: status, and body as JSON, or as text if it is none. `#3` stands for the number of the third change.
+    /// Sends a form request to both servers, asserts equal responses, and returns the status and body. A body that is
+    /// not JSON is returned as a JSON string.
+    ///
+    /// In the request, `#3` stands for the index of the test's third change.
     pub(super) fn says(&self, what: &str, form: &str) -> (u16, Value) {
         self.answers(what, &[FORM], form)
     }
 
-    /// The same for a user and any body.
+    /// Sends a form request to both servers and asserts equal responses, with Basic credentials given as
+    /// `user:password`. An empty string sends no credentials.
     pub(super) fn says_to(&self, who: &str, what: &str, body: &str) -> (u16, Value) {
         let who = match who.split_once(':') {
             Some((user, password)) => basic(user, password),
@@ -87,11 +95,11 @@ impl Both {
     pub(super) fn answers(&self, what: &str, headers: &[&str], body: &str) -> (u16, Value) {
         let answer = |server: &Server| {
             let numbered = |text: &str| numbered(text, server.base);
-            // Only the method and the path, not their space, may have numbers.
+            // Index placeholders are expanded in the request line and the body, but not in headers.
             let answer = ask(&server.address, &numbered(what), headers, &numbered(body));
             server.compared(&answer)
         };
-        // At the same time: some answers wait for what a test does next.
+        // Send to both servers concurrently, because a watch blocks until the test makes its next change.
         let answers: Vec<_> = thread::scope(|scope| {
             let asked = self
                 .servers
@@ -114,7 +122,8 @@ impl Both {
         (status, body)
     }
 
-    /// What each answers, the server first, whether or not it is the same.
+    /// Sends a request to each server and returns the responses, Gatehouse first, without asserting that they are
+    /// equal.
     pub(super) fn answers_apart(
         &self,
         what: &str,
@@ -129,7 +138,7 @@ impl Both {
         self.servers.iter().map(answer).collect()
     }
 
-    /// Changes something, which must be accepted.
+    /// Sends a request without credentials to both servers, and asserts that it succeeds.
     pub(super) fn does(&self, what: &str, body: &str) {
         self.does_as("", what, body);
     }
@@ -139,7 +148,8 @@ impl Both {
         assert!(status < 300, "{what} {body}: {status} {answer}");
     }
 
-    /// Users with their passwords, roles and patterns for reading and writing, an administrator, and auth switched on.
+    /// Creates the given users and `root`, all with the password `pw`, and enables auth. Each user is given as (name,
+    /// read patterns, write patterns) and gets a role of the same name.
     pub(super) fn guard(&self, users: &[(&str, &[&str], &[&str])]) {
         for (name, read, write) in users {
             let kv = json!({ "read": read, "write": write });
@@ -154,7 +164,7 @@ impl Both {
     }
 }
 
-/// `#3` becomes the number of the third change.
+/// Replaces each placeholder such as `#3` with the absolute index of the test's third change.
 fn numbered(text: &str, base: u64) -> String {
     let mut parts = text.split('#');
     let mut whole = parts.next().unwrap_or_default().to_owned();
@@ -167,7 +177,8 @@ fn numbered(text: &str, base: u64) -> String {
 }
 
 impl Server {
-    /// What must be the same: status, which headers there are, and the body.
+    /// Returns the parts of a response that must match between servers: the status, the names of the relevant headers,
+    /// and the body with relative indexes.
     fn compared(&self, answer: &Answer) -> (u16, Vec<String>, Value) {
         let known = ["x-etcd-", "x-raft-", "content-type", "allow", "location"];
         let names = answer.headers.iter().map(|line| line.to_lowercase());
@@ -184,7 +195,7 @@ impl Server {
     fn count_from_base(&self, value: &mut Value, field: &str) {
         match value {
             Value::Object(fields) => {
-                // To the nanosecond, and each server has its clock.
+                // The expiration time has nanosecond precision, so it always differs between the servers.
                 fields.remove("expiration");
                 for (name, value) in fields {
                     self.count_from_base(value, name);
@@ -204,7 +215,7 @@ impl Server {
         }
     }
 
-    /// Numbers of changes in names of keys, and in the reasons of comparisons.
+    /// Replaces absolute indexes in key names and in the causes of failed comparisons with `#N` placeholders.
     fn relative(&self, text: &str) -> String {
         let mut parts = Vec::new();
         for part in text.split_inclusive(['/', ' ', ']', '[']) {

@@ -1,4 +1,4 @@
-//! Who asks, and which keys that opens.
+//! Tests of v2 authentication and key permissions, for users, guests and client certificates.
 
 use super::both::{Both, basic};
 use crate::certificates::{TLS, member_flags};
@@ -6,7 +6,7 @@ use crate::harness::Cluster;
 use crate::http::ask::{ask, curl};
 use std::path::Path;
 
-/// What each may do: who asks, what, and with which status it is answered.
+/// Sends each (credentials, request, expected status) row to both servers and asserts the status.
 fn check(both: &Both, rows: &[(&str, &str, u16)]) {
     for (who, what, expected) in rows {
         let (status, answer) = both.says_to(who, what, "");
@@ -14,7 +14,7 @@ fn check(both: &Both, rows: &[(&str, &str, u16)]) {
     }
 }
 
-/// Takes from guests what they have when auth is switched on.
+/// Replaces the guest role, which allows everything by default, with one that may only read the patterns in `read`.
 fn reduce_guests(both: &Both, read: &[&str]) {
     both.does_as("root:pw", "DELETE /v2/auth/roles/guest", "");
     let role = serde_json::json!({
@@ -69,7 +69,7 @@ fn all_below_a_key_takes_a_pattern_with_a_star() {
     );
 }
 
-/// What `etcdctl ls /app/` asks, and others that are about what stands in a directory.
+/// Covers the request that `etcdctl ls /app/` sends, and other requests about a directory's contents.
 #[test]
 fn whoever_may_use_all_keys_in_a_directory_may_use_the_directory() {
     let both = Both::start();
@@ -163,7 +163,7 @@ fn whoever_is_not_who_it_says_may_do_nothing() {
     let both = Both::start();
     both.does("PUT /v2/keys/foo", "value=1");
     both.guard(&[("u", &["*"], &["*"])]);
-    // Guests may do everything, but these are none.
+    // Guests may access every key, but a caller with wrong credentials is not treated as a guest.
     for who in ["u:wrong", "u:", "nobody:pw"] {
         check(
             &both,
@@ -209,7 +209,7 @@ fn whoever_says_no_name_is_a_guest() {
             ("", "GET /v2/auth/users", 401),
         ],
     );
-    // Without the role, nothing.
+    // Without the guest role, an anonymous caller has no access.
     both.does_as("root:pw", "DELETE /v2/auth/roles/guest", "");
     check(&both, &[("", "GET /v2/keys/foo", 401)]);
 }
@@ -241,7 +241,7 @@ fn a_header_that_names_nobody_is_no_guest() {
         "Authorization: Basic YWJj",
         "Authorization: 7",
     ];
-    // It counts only while somebody asks for it.
+    // The header is ignored while auth is disabled.
     for header in headers {
         assert_eq!(
             both.answers("GET /v2/keys/foo", &[header], "").0,
@@ -313,7 +313,7 @@ fn what_clients_ask_to_find_the_members_is_open() {
     }
 }
 
-/// The name in a client's own certificate counts, and nobody's above it.
+/// Only the CN of the client's own certificate identifies a user, not that of an issuer in its chain.
 #[test]
 fn a_certificate_names_its_user() {
     let certificate = format!("{TLS}/member.crt");
@@ -323,7 +323,7 @@ fn a_certificate_names_its_user() {
     let url = format!("{}/v2", cluster.members[0].client_url());
     let ask = |name: &str, method: &str, path: &str, body: &str| {
         let authority = format!("{TLS}/ca.crt");
-        // Root has a password instead of a certificate of its own.
+        // Root has no certificate with its name, so it logs in with a password.
         let (name, login): (_, &[&str]) = match name {
             "root" => ("nameless", &["-u", "root:pw"]),
             name => (name, &[]),
@@ -355,7 +355,7 @@ fn a_certificate_names_its_user() {
     for (name, path, status) in [
         ("alice", "keys/hers", "201"),
         ("alice", "keys/others", "401"),
-        // Guests may do everything so far.
+        // The guest role still allows every key at this point.
         ("nameless", "keys/others", "201"),
         ("alice", "auth/enable", "401"),
         ("nameless", "auth/enable", "401"),
@@ -368,7 +368,7 @@ fn a_certificate_names_its_user() {
         ("root", "PUT", "auth/roles/guest", guest, "200"),
         ("nameless", "PUT", "keys/foo", "", "201"),
         ("nameless", "PUT", "keys/bar", "", "401"),
-        // From here on her certificate names no user.
+        // After this request, alice's certificate names a user that does not exist.
         ("root", "DELETE", "auth/users/alice", "", "200"),
         ("alice", "PUT", "keys/hers", "", "401"),
     ] {

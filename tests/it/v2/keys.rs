@@ -1,4 +1,4 @@
-//! Keys and directories.
+//! Tests of v2 keys and directories.
 
 use super::both::{Both, FORM};
 use crate::http::ask::ask;
@@ -70,7 +70,7 @@ fn switches_are_what_go_takes_for_one() {
     }
 }
 
-/// Whatever a request does, all that it says has to make sense.
+/// The server validates every option of a request, even one that the method does not use.
 #[test]
 fn what_only_writes_need_must_be_right_elsewhere_too() {
     let both = Both::start();
@@ -126,7 +126,7 @@ fn forms_that_are_none_are_refused() {
             );
         }
     }
-    // What is no form says nothing.
+    // A body with another content type is ignored.
     let (status, answer) = both.answers("PUT /v2/keys/a", &["Content-Type: text/plain"], "value=1");
     assert_eq!((status, &answer["node"]["value"]), (201, &json!("")));
     let (_, answer) = both.answers(
@@ -142,7 +142,7 @@ fn the_body_wins_over_the_url() {
     let both = Both::start();
     let (_, answer) = both.says("PUT /v2/keys/a?value=url", "value=body&value=second");
     assert_eq!(answer["node"]["value"], "body");
-    // But a deletion has no body.
+    // The body of a DELETE is ignored.
     let (status, _) = both.says("DELETE /v2/keys/a", "prevValue=other");
     assert_eq!(status, 200);
 }
@@ -172,7 +172,7 @@ fn what_must_not_exist_is_not_what_nothing_is_said_of() {
         412
     );
     assert_eq!(both.says("PUT /v2/keys/a", "value=2").0, 200);
-    // Other conditions do not count beside it.
+    // With `prevExist=false`, other conditions are ignored.
     let (status, answer) = both.says("PUT /v2/keys/b", "value=2&prevExist=false&prevValue=x");
     assert_eq!((status, &answer["action"]), (201, &json!("create")));
 }
@@ -214,7 +214,7 @@ fn a_new_key_is_told_from_an_old_one() {
     assert_eq!(both.says("PUT /v2/keys/d", "dir=true").0, 201);
     assert_eq!(both.says("PUT /v2/keys/d", "value=1").0, 403);
     assert_eq!(both.says("PUT /v2/keys/a/b", "value=1").0, 400);
-    // A directory takes the place of a key.
+    // A directory can replace a key.
     assert_eq!(both.says("PUT /v2/keys/a", "dir=true").0, 200);
     let (_, answer) = both.says("PUT /v2/keys/empty", "value=");
     assert_eq!(answer["node"]["value"], "");

@@ -1,12 +1,14 @@
-//! What members tell of themselves and of each other.
+//! Tests of the v2 statistics that a leader reports about itself and its followers.
 
 use crate::etcd::{Etcd, Version};
 use crate::harness::{Cluster, eventually, scratch};
 use crate::http::ask::ask;
 use serde_json::{Value, json};
 
-/// Fields with the kinds of their values. Those of members by their ids have one name, and rates, which etcd leaves out where they are
-/// 0, are none of ours.
+/// Replaces the strings and numbers in a JSON value with their type names, so that only its structure is compared.
+///
+/// Fields named after a member id are renamed to `id`. Rate fields are dropped, because etcd omits them when they are 0
+/// and Gatehouse does not report them.
 fn shape(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -24,7 +26,7 @@ fn shape(value: &Value) -> Value {
     }
 }
 
-/// What a leader with two followers says of itself, and of them.
+/// Returns the `/v2/stats/self` and `/v2/stats/leader` responses of the leader of a three-member cluster.
 fn told(addresses: &[String]) -> [Value; 2] {
     let write = ask(&addresses[0], "PUT /v2/keys/a", &[], "");
     assert_eq!(write.status, 201);

@@ -1,4 +1,5 @@
-//! Etcd's v2 API. What its own tests ask is asked here under names that say what for, of the server and of Debian's `etcd`.
+//! Tests of etcd's v2 API. They cover the cases of etcd's own v2 tests under descriptive names, and run against both
+//! Gatehouse and Debian's `etcd`.
 
 mod auth;
 pub(crate) mod both;

@@ -1,11 +1,12 @@
-//! What nobody with good intentions sends. Every answer is an error of etcd's, and the member goes on.
+//! Tests of malformed and unusual v2 requests. Invalid input must produce an error in etcd's format, and the member
+//! must keep running.
 
 use super::both::{Both, FORM};
 use crate::harness::Cluster;
 use crate::http::ask::{ask, send};
 use serde_json::json;
 
-/// What is sent, with which header and body, and what the error says. Its status is always 400.
+/// Invalid requests as (request line, header, body, expected error text). The expected status is always 400.
 #[rustfmt::skip]
 const ROWS: &[(&str, &str, &str, &str)] = &[
     ("GET /v2/keys/a?recursive=%", FORM, "", "Invalid POST form"),
@@ -39,7 +40,7 @@ fn bad_input_gets_an_error_and_the_member_goes_on() {
     assert_eq!(ask(&address, "PUT /v2/keys/a", &[], "").status, 201);
 }
 
-/// Forms that are none, and headers that do not say what a body is: nothing is written, least of all an empty value.
+/// A malformed form or `Content-Type` header must not write anything, in particular not an empty value.
 #[test]
 fn a_broken_form_writes_nothing() {
     let both = Both::start();
@@ -104,7 +105,7 @@ fn a_path_that_is_not_clean_leads_to_one_that_is() {
     }
 }
 
-/// Letters of an older alphabet, say. JSON has no way to show them.
+/// A key name may contain bytes that are not UTF-8, such as Latin-1 letters. JSON cannot represent them exactly.
 #[test]
 fn a_name_need_not_be_text() {
     let both = Both::start();
@@ -118,7 +119,7 @@ fn a_name_need_not_be_text() {
     assert_eq!(both.says("GET /v2/keys/d/m%ef%bf%bdller", "").0, 404);
 }
 
-/// Whatever `--max-request-bytes` says, which is for v3.
+/// The limit is independent of `--max-request-bytes`, which applies only to the v3 API.
 #[test]
 fn a_body_may_have_ten_mebibytes() {
     let cluster = Cluster::start(3, &["--enable-v2", "--max-request-bytes=2000"]);
@@ -135,7 +136,7 @@ fn a_body_may_have_ten_mebibytes() {
     let error = answer.json();
     assert_eq!((answer.status, &error["errorCode"]), (400, &json!(210)));
     assert_eq!(error["cause"], "the body is longer than 10485760 bytes");
-    // Announced, and never sent.
+    // This request declares a huge body and never sends it.
     let endless = "PUT /v2/keys/a HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\nConnection: close\r\n\r\n";
     let answer = send(&address, endless.as_bytes());
     assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
@@ -183,7 +184,7 @@ fn a_path_that_names_nothing_is_refused() {
 
 #[test]
 fn a_failure_inside_the_cluster_is_error_300() {
-    // A cluster of that version cannot write over the v2 API.
+    // A cluster at version 0.1 does not support v2 writes.
     let cluster = Cluster::start(1, &["--enable-v2", "--emulated-version=0.1"]);
     let address = cluster.members[0].address();
     let answer = ask(&address, "PUT /v2/keys/a", &[], "");

@@ -1,4 +1,4 @@
-//! Stores with and without anything of the v2 API, in servers that answer it and others.
+//! Tests of how v2 data is stored: across restarts with and without `--enable-v2`, and under the quota.
 
 use crate::client::{Client, block_on};
 use crate::harness::Cluster;
@@ -34,7 +34,7 @@ fn a_store_goes_on_with_and_without_the_v2_api() {
     assert_eq!(get(&cluster, "a"), 200);
 }
 
-/// As in etcd, whose quota is for the store of v3.
+/// As in etcd, the quota applies only to the v3 store.
 #[test]
 fn the_quota_is_not_for_keys_of_the_v2_api() {
     let cluster = Cluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);

@@ -1,4 +1,4 @@
-//! Requests that wait for a change.
+//! Tests of v2 watches (`wait=true`).
 
 use super::both::Both;
 use crate::harness::eventually;
@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
 
-/// Waits at each server while something changes, and gives the answers, which must be the same.
+/// Starts a watch on both servers, sends the requests in `meanwhile`, and returns the event, which must be the same on
+/// both.
 fn waits(both: &Both, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {
         let waiting = scope.spawn(|| both.says(&what, ""));
-        // Both must have begun to wait.
+        // Give both servers time to register the watch.
         thread::sleep(Duration::from_millis(500));
         for (what, form) in meanwhile {
             both.does(what, form);
@@ -57,7 +58,7 @@ fn a_watch_from_an_index_leaves_out_what_came_before() {
     assert_eq!(answer["node"]["value"], "two");
     let (_, answer) = both.says("GET /v2/keys/?wait=true&recursive=true&waitIndex=#3", "");
     assert_eq!(answer["node"]["value"], "three");
-    // A read that asks the majority does not wait.
+    // A quorum read ignores `wait=true`.
     let (_, answer) = both.says("GET /v2/keys/a?wait=true&quorum=true", "");
     assert_eq!(answer["action"], "get");
 }

@@ -1,4 +1,4 @@
-//! From the server's answers to what histories hold of them.
+//! Converts the server's protobuf responses to the `Reply` type that histories store.
 
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
@@ -8,7 +8,7 @@ use gatehouse_judge::record::{Change, GetOptions, Grant, GrantKind, Op, Pair, Re
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
 
-/// An answer of which only the header says anything.
+/// Returns a reply that holds only the revision from `header`.
 pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
     Reply {
         revision: header.map_or(0, |header| header.revision),
@@ -16,7 +16,7 @@ pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
     }
 }
 
-/// Text of a plan comes back as it went; anything else would be a defect, which the replacement characters show.
+/// Converts bytes to text. Plans write only valid UTF-8, so a replacement character in the result indicates a bug.
 pub(super) fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).as_ref().into()
 }
@@ -86,7 +86,8 @@ pub(super) fn txn(asked: Option<&Op>, answer: pb::TxnResponse) -> Reply {
     }
 }
 
-/// What is left of the lease depends on the member's clock; for how long it was granted does not.
+/// Converts a LeaseTimeToLive response. Records the granted TTL, because the remaining TTL depends on the member's
+/// clock.
 pub(super) fn time_to_live(answer: &pb::LeaseTimeToLiveResponse) -> Reply {
     let is_known = answer.ttl >= 0;
     let ttl = if is_known {
@@ -101,7 +102,7 @@ pub(super) fn time_to_live(answer: &pb::LeaseTimeToLiveResponse) -> Reply {
     }
 }
 
-/// A change that a watch is told of.
+/// Converts a watch event to a `Change`.
 pub(super) fn change(event: &Event) -> Change {
     let kv = event.kv.clone().unwrap_or_default();
     let is_put = event.r#type() == EventType::Put;

@@ -1,19 +1,22 @@
-//! What a client knows of the elections that it has won.
+//! Remembers the revisions at which a client won elections.
 
 use gatehouse_judge::record::{Op, Reply};
 use gatehouse_judge::text::Text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// For who never was elected: the revision of an empty store, at which no key was created.
+/// Revision used when the client has not won the election. This is the revision of an empty store, at which no key was
+/// created.
 const NEVER: i64 = 1;
 
-/// What a client was told when it was elected, by the election and its lease: it can speak as that leader alone.
+/// The create revision of the leader key from each successful Campaign, by election name and lease. Proclaim and Resign
+/// must present this revision.
 #[derive(Default)]
 pub(super) struct Elected(BTreeMap<(Text, i64), i64>);
 
 impl Elected {
-    /// `op` as it is sent: a plan does not know the revision that it needs.
+    /// Fills in the leader key's revision in a Proclaim or Resign, because a plan cannot know the revision in advance.
+    /// Returns other operations unchanged.
     pub(super) fn complete<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         let mut op = Cow::Borrowed(op);
         if let Op::Proclaim { elected: 0, .. } | Op::Resign { elected: 0, .. } = &*op
@@ -35,7 +38,7 @@ impl Elected {
         op
     }
 
-    /// Remembers the answer to a campaign.
+    /// Stores the leader key's revision if `op` is a Campaign.
     pub(super) fn note(&mut self, op: &Op, reply: &Reply) {
         if let (Op::Campaign { name, lease, .. }, Some(leader)) = (op, reply.kvs.first()) {
             self.0

@@ -1,4 +1,4 @@
-//! Calls for elections.
+//! Calls of the Election service.
 
 use super::request::unfit;
 use super::{Wire, answer};

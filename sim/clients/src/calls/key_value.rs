@@ -1,4 +1,4 @@
-//! Calls that read and write keys.
+//! Calls of the KV service: Put, Range, DeleteRange and Txn.
 
 use super::request::{bytes, unfit};
 use super::{Wire, answer};
@@ -10,7 +10,7 @@ use pb::request_op::Request as TxnOp;
 use tonic::{Response, Status};
 
 impl Wire<'_> {
-    /// Takes an answer in parts and puts them together.
+    /// Sends a RangeStream request and merges the streamed parts into one response.
     async fn range_in_parts(&self, message: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
         let mut kv = self.kv.clone();
         let whole = async {

@@ -1,4 +1,4 @@
-//! Calls about leases.
+//! Calls of the Lease service.
 
 use super::request::unfit;
 use super::{Wire, answer};
@@ -57,14 +57,14 @@ impl Wire<'_> {
         }
     }
 
-    /// Sends one message on a stream of its own, and waits for the answer to it.
+    /// Sends one keep-alive on a new stream and waits for the response.
     async fn keep_alive(&self, lease: i64) -> Result<Reply, Status> {
         let mut leases = self.leases.clone();
         let messages = stream::iter([pb::LeaseKeepAliveRequest { id: lease }]);
         let answer = async {
             let answers = leases.lease_keep_alive(self.request(messages)).await?;
             let answer = answers.into_inner().message().await?;
-            // It may have been renewed all the same.
+            // The lease may have been renewed even without a response, so the outcome is unknown.
             let answer = answer.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
             Ok(Response::new(answer))
         };

@@ -1,4 +1,4 @@
-//! Calls for locks.
+//! Calls of the Lock service.
 
 use super::request::unfit;
 use super::{Wire, answer};
@@ -17,7 +17,8 @@ impl Wire<'_> {
                 };
                 self.finish(locks.lock(self.request(message))).await?.header
             }
-            // The key is what Lock has answered; whoever was not answered knows it all the same.
+            // Lock returns this key, but it is computed here, so that a client whose Lock got no response can still
+            // unlock.
             Op::Unlock { name, lease } => {
                 let key = place_key(name, *lease).into();
                 let message = pb::UnlockRequest { key };

@@ -1,4 +1,4 @@
-//! Calls that look after the cluster.
+//! Maintenance calls: status, snapshot, compaction, alarms, leader transfer, defragmentation and the member list.
 
 use super::request::unfit;
 use super::{Wire, answer};
@@ -11,7 +11,7 @@ use tonic::{Response, Status};
 impl Wire<'_> {
     pub(super) async fn maintenance(&self, op: &Op) -> Result<Reply, Status> {
         let mut maintenance = self.maintenance.clone();
-        // Whom a client means without knowing its id is no member.
+        // A machine that has never been a member has no ID. Send 0, which matches no member.
         let id = |member: &u64| self.site.id_of(*member).unwrap_or_default();
         match op {
             Op::MemberList { serializable } => self.member_list(*serializable).await,
@@ -40,7 +40,7 @@ impl Wire<'_> {
                     Op::AlarmDisarm { of } => (AlarmAction::Deactivate, Some(of)),
                     _ => (AlarmAction::Get, None),
                 };
-                // It may be about anybody, and so about a machine that never was a member, by its number.
+                // An alarm may name any ID, so a machine that has never been a member is identified by its number.
                 let named = |member: &u64| self.site.id_of(*member).unwrap_or(*member);
                 let (member_id, alarm) = match member {
                     Some(member) => (named(member), pb::AlarmType::Nospace),
@@ -88,9 +88,9 @@ impl Wire<'_> {
         })
     }
 
-    /// Names members by their numbers, as in `n1`, given their peer URLs. A URL of no machine stays as it is.
+    /// Maps peer URLs to sorted member names such as `n1`. A URL that matches no machine is kept unchanged.
     pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u str>) -> Vec<Text> {
-        // Members that speak TLS have another scheme.
+        // Ignore the scheme, which differs when members use TLS.
         let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
         let name = |url: &str| {
             let mut machines = 1..=self.site.plan().cluster.machines();
@@ -103,7 +103,7 @@ impl Wire<'_> {
         names
     }
 
-    /// Reads a backup to its end.
+    /// Downloads a snapshot and discards its data.
     async fn snapshot(&self) -> Result<Reply, Status> {
         let mut maintenance = self.maintenance.clone();
         let read = async {
@@ -121,8 +121,8 @@ impl Wire<'_> {
     }
 }
 
-/// The answer to a call that takes a while. Its header is left out: it tells the revision of the end, and not of the state in which
-/// the caller was let in.
+/// Returns the reply recorded for a long-running call. The header is omitted, because its revision is from the end of
+/// the call and not from the state against which the caller was authorised.
 fn done() -> Reply {
     Reply::default()
 }

@@ -1,4 +1,4 @@
-//! Calls that change who belongs to the cluster.
+//! Calls that change the cluster's membership.
 
 use super::request::unfit;
 use super::{Wire, answer};
@@ -9,7 +9,7 @@ use tonic::Status;
 impl Wire<'_> {
     pub(super) async fn member(&self, op: &Op) -> Result<Reply, Status> {
         let mut cluster = self.cluster.clone();
-        // Whom a client means without knowing its id is no member.
+        // A machine that has never been a member has no ID. Send 0, which matches no member.
         let id = |member: &u64| self.site.id_of(*member).unwrap_or_default();
         let header = match op {
             Op::MemberAdd { new, learner } => {

@@ -1,6 +1,7 @@
-//! One call of a client: sent through the real gRPC client, recorded from its start to its end, its outcome classified.
+//! Sends a client's calls through the real gRPC client, records their start and end in the history, and classifies
+//! their outcome.
 //!
-//! Nothing here repeats a call: whoever repeats makes another call, with a number of its own in the history.
+//! This module never retries. A retry by the client is a new call, with its own number in the history.
 
 mod answer;
 mod elected;
@@ -43,19 +44,19 @@ use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
 
-/// An answer, and the token if the operation was a login.
+/// The result of sending a call: the reply, and the token if the operation was a login.
 type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
 
-/// One call to be made.
+/// The parameters of one call.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'c> {
-    /// Member that it is sent to, from 1.
+    /// Number of the member to send the call to, starting at 1.
     pub member: u64,
-    /// What is asked.
+    /// The operation to send.
     pub op: &'c Op,
-    /// Whose token goes with it.
+    /// The token to attach, if any.
     pub token: Option<&'c Token>,
-    /// How long it may take.
+    /// Timeout of the whole call.
     pub timeout: Duration,
 }
 
@@ -66,31 +67,33 @@ pub(crate) enum Transport {
     Json,
 }
 
-/// A call that is over.
+/// A finished call and its outcome.
 #[derive(Clone, Debug)]
 pub struct Called {
-    /// Its number in the history.
+    /// The call's number in the history.
     pub number: u64,
-    /// What the client was told, or that it was told nothing.
+    /// The outcome as the client saw it: success, a definite error, or unknown.
     pub outcome: Outcome,
-    /// The token, if it was a login that gave one.
+    /// The token, if the call was a successful login.
     pub token: Option<Token>,
 }
 
-/// A client's connections, and the record of what it does.
+/// A client that holds connections to the members and records each of its calls in the history.
 pub struct Caller {
     name: String,
     site: Arc<dyn Site>,
-    /// Whom its certificate names.
+    /// The CN of the client's certificate.
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
     elected: Elected,
-    /// Greatest number of calls that it has had open at once; each has a client name of its own in the history.
+    /// Highest number of calls that have been in flight at once. Each concurrent call has its own client name in the
+    /// history.
     lanes: u64,
 }
 
 impl Caller {
-    /// A client called `name`, not yet connected. Where everybody speaks TLS, its certificate may name a user.
+    /// Creates a client called `name`, which connects on first use. `certificate` is the CN of its client certificate,
+    /// and is ignored unless the cluster uses TLS.
     pub fn new(site: &Arc<dyn Site>, name: impl Into<String>, certificate: Option<&str>) -> Caller {
         let name = name.into();
         let certificate = certificate.filter(|_| site.plan().cluster.tls);
@@ -110,17 +113,17 @@ impl Caller {
         }
     }
 
-    /// Its name in the history.
+    /// Returns the client's name in the history.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Makes a call over gRPC, and waits for its end.
+    /// Makes a call over gRPC and waits for it to finish.
     pub async fn call(&mut self, call: Call<'_>) -> Called {
         self.call_over(Transport::Grpc, call).await
     }
 
-    /// Makes a call, and waits for its end.
+    /// Makes a call over `transport` and waits for it to finish.
     pub(crate) async fn call_over(&mut self, transport: Transport, call: Call<'_>) -> Called {
         let op = self.elected.complete(call.op);
         let call = Call { op: &op, ..call };
@@ -142,7 +145,7 @@ impl Caller {
             Err(status) => (outcome::classify(&status), None),
         };
         tracing::debug!(
-            // The name under which people filter the log, wherever this module stands.
+            // The target is fixed so that log filters do not depend on this module's path.
             target: "gatehouse_sim::calls",
             client = self.name,
             call = number,
@@ -163,8 +166,8 @@ impl Caller {
         }
     }
 
-    /// Asks a member for the auth revision, and has a token signed with it outside of the cluster. The call has none if nobody
-    /// was told a revision.
+    /// Reads the auth revision from a member, then signs a JWT with that revision outside the cluster. The result has
+    /// no token if the call returned no auth revision.
     pub async fn issue(&mut self, call: Call<'_>, issue: &Issue) -> Called {
         let called = self.call(call).await;
         let told = match &called.outcome {
@@ -179,10 +182,11 @@ impl Caller {
         Called { token, ..called }
     }
 
-    /// Reads a member's hashes. Not a call of the history: it reports what a member holds, not what a user may do.
+    /// Reads a member's key-value hashes (HashKV). The call is not recorded in the history, because it inspects the
+    /// member's state and is not part of the workload.
     ///
     /// # Errors
-    /// Whatever the member or the way to it says.
+    /// Returns the member's error, or a transport error or timeout.
     pub async fn hashes(
         &mut self,
         member: u64,
@@ -205,7 +209,7 @@ impl Caller {
         self.channels.entry(member).or_insert_with(connect).clone()
     }
 
-    /// A call that timed out may hang in a dead connection, so the next one gets a new connection.
+    /// Drops the connection after a timeout, because the connection may be dead. The next call opens a new one.
     fn after_failure(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
@@ -247,7 +251,7 @@ impl Caller {
     }
 }
 
-/// What one call needs on its way.
+/// The gRPC clients, token and timeout with which one call is sent.
 struct Wire<'c> {
     kv: KvClient<Channel>,
     leases: LeaseClient<Channel>,
@@ -257,16 +261,16 @@ struct Wire<'c> {
     cluster: ClusterClient<Channel>,
     maintenance: MaintenanceClient<Channel>,
     auth: AuthClient<Channel>,
-    /// For what is asked without gRPC.
+    /// Channel for plain HTTP requests.
     http: Channel,
     number: u64,
     token: Option<&'c Token>,
     timeout: Duration,
-    /// Knows passwords, and the ids of members.
+    /// Resolves password IDs and member IDs.
     site: &'c dyn Site,
 }
 
-/// The token that `call` gave. The history is told what a signed one says.
+/// Wraps the token that `call` produced. For a JWT, also records its claims in the history.
 fn taken(call: u64, text: AsciiMetadataValue, is_forged: bool, site: &dyn Site) -> Token {
     let signed = text.to_str().ok();
     let signed = signed.and_then(|text| site.signed(call, text, is_forged));
@@ -284,7 +288,7 @@ fn present<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {
 }
 
 impl Wire<'_> {
-    /// The message with everything that goes with it.
+    /// Wraps `message` in a request with the call's timeout, request ID and token.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
@@ -296,7 +300,7 @@ impl Wire<'_> {
         request
     }
 
-    /// Waits for the answer's message.
+    /// Waits for the response within the call's timeout, and returns its message.
     async fn finish<R>(
         &self,
         call: impl Future<Output = Result<tonic::Response<R>, Status>>,
@@ -305,12 +309,12 @@ impl Wire<'_> {
     }
 }
 
-/// How much longer than its deadline a call is waited for, so that the channel, which knows whether it was sent, speaks
-/// first.
+/// Extra time to wait after a call's deadline, so that the channel reports its own timeout first. Only the channel
+/// knows whether the request was sent.
 const SLACK: Duration = Duration::from_millis(20);
 
-/// Awaits a whole call, body and trailers included. The platform's own `with_deadline` takes an async closure, which the
-/// compiler cannot show to be `Send` in a task that is spawned with borrowed arguments.
+/// Awaits a whole call, including body and trailers, with a timeout. The platform's `with_deadline` is not used because
+/// it takes an async closure, which the compiler cannot prove to be `Send` in a task spawned with borrowed arguments.
 async fn in_time<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,

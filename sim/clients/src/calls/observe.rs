@@ -1,4 +1,4 @@
-//! Observers of elections.
+//! The Observe call of the Election service.
 
 use super::request::bytes;
 use super::{Wire, answer};
@@ -22,7 +22,7 @@ impl Wire<'_> {
                 reply.kvs.extend(leader.kv.iter().map(answer::pair));
             }
         };
-        // Both ends of the stream leave what it has reported so far.
+        // Whether the stream ends or the time runs out, the reply keeps the leaders reported so far.
         let _ = tokio::time::timeout(listening, listen).await;
         Ok(reply)
     }

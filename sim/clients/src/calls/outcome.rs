@@ -1,19 +1,19 @@
-//! Tells a definite no from an answer that says nothing. A call counts as refused only if it certainly had no effect;
-//! the judge would otherwise accuse the server of effects that it was right to have.
+//! Classifies an error as a definite rejection or an unknown outcome. A call counts as rejected only if it certainly
+//! had no effect. Otherwise the checker would report a legitimate effect as a violation.
 
 use gatehouse::platform::is_unsent;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::Outcome;
 use tonic::{Code, Status};
 
-/// How etcd's own messages begin. gRPC's own errors (an answer too large to decode, say) lack it, and come after the
-/// effect.
+/// Prefix of etcd's own error messages. Errors from gRPC itself, such as a response too large to decode, lack the
+/// prefix and can occur after the call has taken effect.
 const SERVER_PREFIX: &str = "etcdserver: ";
 
-/// What the leader says of a change of the members that it does not propose while members are away.
+/// The error with which the leader rejects a membership change, without proposing it, while members are unreachable.
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
-/// The outcome that an error stands for.
+/// Returns the outcome for an error: `Refused` if the call certainly had no effect, otherwise `Unknown`.
 pub(super) fn classify(status: &Status) -> Outcome {
     let (code, message) = (code_name(status).into(), status.message().into());
     if is_definite(status) {
@@ -23,12 +23,12 @@ pub(super) fn classify(status: &Status) -> Outcome {
     }
 }
 
-/// The name of an error's gRPC code, `PermissionDenied`, which is its debug form.
+/// Returns the name of the status's gRPC code in its `Debug` form, such as `PermissionDenied`.
 pub fn code_name(status: &Status) -> String {
     format!("{:?}", status.code())
 }
 
-/// Whether the call certainly had no effect and never will.
+/// Returns whether the error proves that the call had no effect and never will.
 fn is_definite(status: &Status) -> bool {
     if is_unsent(status) {
         return true;

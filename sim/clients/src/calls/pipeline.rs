@@ -1,6 +1,7 @@
-//! Many calls in flight on one connection, and many keep-alives on one stream.
+//! Pipelined calls: many calls in flight on one connection, or many keep-alives on one stream.
 //!
-//! In a history a client has one call open at a time, so the second call of client `a` belongs to `a#2`, and so on.
+//! In a history, each client has at most one call in flight. The second concurrent call of client `a` is therefore
+//! recorded under the name `a#2`, and so on.
 
 use super::{Call, Called, Caller, Transport, answer};
 use futures_util::future::join_all;
@@ -11,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
 impl Caller {
-    /// Makes `count` calls like `call` at once, and waits for all of them. Calls about leases take consecutive ids.
+    /// Makes `count` copies of `call` concurrently and waits for all of them. Lease calls use consecutive lease IDs.
     pub(crate) async fn call_many(
         &mut self,
         transport: Transport,
@@ -48,7 +49,8 @@ impl Caller {
         ended.into_iter().map(|(called, _)| called).collect()
     }
 
-    /// Client name of the call in position `lane`, from 1. A new name gets the client's certificate.
+    /// Returns the client name for concurrent call number `lane`, starting at 1. On a name's first use, records in the
+    /// history that it has this client's certificate.
     fn lane_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();
@@ -64,8 +66,8 @@ impl Caller {
         name
     }
 
-    /// Sends all renewals, then reads the answers. The calls have consecutive numbers, which the member's request ids
-    /// (`FIRST/POSITION`) rely on.
+    /// Sends all keep-alives on one stream, then reads the responses. The calls must have consecutive numbers, because
+    /// the member's request IDs (`FIRST/POSITION`) rely on that.
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,
@@ -93,7 +95,7 @@ impl Caller {
             };
             let error = answer.as_ref().err().cloned();
             if error.is_some() {
-                // The member may have applied the later renewals all the same.
+                // The member may still have applied the later renewals, so their outcome is unknown.
                 answers = Err(Status::unknown(
                     "the stream ended before this renewal was answered",
                 ));
@@ -114,7 +116,7 @@ impl Caller {
     }
 }
 
-/// Reads the answer for `lease`. An answer for another lease is a [`Code::DataLoss`].
+/// Reads the keep-alive response for `lease`. A response for a different lease is reported as [`Code::DataLoss`].
 async fn next_renewal(
     answers: &mut Streaming<pb::LeaseKeepAliveResponse>,
     lease: i64,

@@ -1,4 +1,4 @@
-//! From an operation of a plan to its message, through the real client, to the answer.
+//! Sends a plan's operation to the matching service. Also implements the calls of the Auth service.
 
 use super::{Answer, Wire, answer};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
 impl Wire<'_> {
-    /// Sends `op` and waits for the answer.
+    /// Sends `op` and waits for the response.
     pub(super) async fn send(self, op: &Op) -> Answer {
         match op {
             Op::Login { user, password: id } => self.login(user, self.site.password(id)).await,
@@ -242,7 +242,8 @@ impl Wire<'_> {
     }
 }
 
-/// For an operation that ended up where it cannot be sent; nothing has been sent, and the history says so.
+/// Returns the error for an operation that this code path cannot send. The history records the call as rejected, which
+/// is correct because nothing was sent.
 pub(super) fn unfit(op: &Op) -> Status {
     Status::unimplemented(format!(
         "no client can send \"{}\" like this",

@@ -1,4 +1,4 @@
-//! Requests of etcd's v2 API: HTTP, a password in each, JSON for an answer.
+//! Requests of etcd's v2 API: plain HTTP with basic auth and JSON responses.
 
 use super::Wire;
 use super::request::unfit;
@@ -10,7 +10,7 @@ use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
 use tonic::Status;
 
-/// Method, path below `/v2/`, and body.
+/// An HTTP request of the v2 API: method, path below `/v2/`, and body.
 type Asked = (Method, String, String);
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -106,7 +106,7 @@ impl Wire<'_> {
     }
 }
 
-/// What an answer says. One that blames the server leaves open whether the request was carried out.
+/// Converts a v2 response to a reply or an error. After a server error, it is unknown whether the request was executed.
 fn understood(status: StatusCode, ask: &V2Ask, body: &Value) -> Result<Reply, Status> {
     let said = [&body["message"], &body["cause"]].map(|said| said.as_str().unwrap_or_default());
     let said = format!("{status}: {}", said.join(" "));
@@ -122,7 +122,7 @@ fn understood(status: StatusCode, ask: &V2Ask, body: &Value) -> Result<Reply, St
     let (V2Ask::Get { key, .. } | V2Ask::Watch { key }) = ask else {
         return Ok(Reply::default());
     };
-    // A watch that ends without a change says nothing.
+    // A watch that ends without a change returns no value, so its outcome is unknown.
     let Some(value) = body["node"]["value"].as_str() else {
         return Err(Status::unavailable("nothing was told"));
     };

@@ -1,4 +1,4 @@
-//! Watches: opened, listened to for a while, and left.
+//! Watch calls: opens a watch, collects its events for a fixed time, then closes it.
 
 use super::request::{bytes, unfit};
 use super::{Wire, answer, code_name};
@@ -12,18 +12,18 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
-/// Ids of the equal watches that are opened before and behind the one that counts.
+/// IDs of the duplicate watches that are opened before and after the recorded watch.
 const TWINS: [i64; 2] = [7, 8];
 
-/// Id in answers that concern the whole stream.
+/// Watch ID of responses that apply to the whole stream.
 const WHOLE_STREAM: i64 = -1;
 
-/// How often a watch that wants progress notifications asks for one.
+/// Number of progress requests sent by a watch that has the `progress` option.
 const PROGRESS_REQUESTS: u32 = 8;
 
 impl Wire<'_> {
-    /// Opens one watch on a stream of its own. Once that is open, the call is done, whatever becomes of the stream: it has told
-    /// what it has told.
+    /// Opens one watch on a new stream. Once the watch is created, the call counts as successful, and the reply holds
+    /// the events received, however the stream ends.
     pub(super) async fn watch(&self, op: &Op) -> Result<Reply, Status> {
         let (Op::Watch {
             key,
@@ -73,14 +73,14 @@ impl Wire<'_> {
             return Err(status(&created.cancel_reason));
         }
         let mut reply = answer::header(created.header.as_ref());
-        // Whoever has not been told of an end by now has heard enough.
+        // A timeout here means that the watch was still open and the client closed it.
         let heard = timeout(listening, listen(&mut answers, options, &mut reply)).await;
         reply.watched.get_or_insert_default().left = heard.is_err();
         Ok(reply)
     }
 }
 
-/// The client's side of the stream. It has no end, which would be the end of the watch.
+/// Returns the request stream of a watch. The stream never ends, because that would end the watch.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,
@@ -120,7 +120,7 @@ fn requests(
     stream::iter(timed).then(in_time).chain(stream::pending())
 }
 
-/// The next answer to a request that opens a watch.
+/// Returns the next response to a create request, skipping all other responses.
 async fn creation(answers: &mut Streaming<pb::WatchResponse>) -> Result<pb::WatchResponse, Status> {
     while let Some(answer) = answers.message().await? {
         if answer.created {
@@ -130,7 +130,7 @@ async fn creation(answers: &mut Streaming<pb::WatchResponse>) -> Result<pb::Watc
     Err(Status::unknown("the stream ended unanswered"))
 }
 
-/// Takes down what the watch is told, until it ends.
+/// Records the watch's events and progress notifications in `reply` until the watch ends.
 async fn listen(
     answers: &mut Streaming<pb::WatchResponse>,
     options: WatchOptions,
@@ -155,7 +155,7 @@ async fn listen(
             }
         }
         if answer.canceled {
-            // Without words, but with the oldest revision that is left.
+            // A cancellation due to compaction has no reason text, only the compacted revision.
             watched.ended = Some(match answer.compact_revision {
                 0 => status(&answer.cancel_reason).message().into(),
                 _ => format!("etcdserver: {}", Refusal::Compacted.text()).into(),
@@ -165,7 +165,7 @@ async fn listen(
     }
 }
 
-/// The status that a watch's reason spells out, as Go prints it.
+/// Parses a watch's cancel reason, which is a gRPC status in Go's string format.
 fn status(reason: &str) -> Status {
     let spelled = reason.strip_prefix("rpc error: code = ");
     let Some((name, message)) = spelled.and_then(|rest| rest.split_once(" desc = ")) else {

@@ -1,5 +1,6 @@
-//! Clients: each runs its steps one after the other, and has one call open unless a step says otherwise. A plain client never repeats a call:
-//! a hidden repetition would turn a lost answer into a duplicate that the judge cannot see.
+//! Runs the clients of a plan. Each client runs its steps in order, with one call in flight unless a step sets
+//! `in_flight`. A client without `retry` never resends a call: a hidden retry would turn a lost response into a
+//! duplicate that the checker cannot see.
 
 mod resume;
 mod retry;
@@ -17,26 +18,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often a repeating client tries one step before it gives up.
+/// Maximum number of attempts that a retrying client makes for one step.
 const ATTEMPTS_MAX: u32 = 20;
 
-/// How long a repeating client waits before it tries again: short against an election, so that it measures the cluster's
-/// gap and not its own.
+/// Backoff between two attempts. It is short compared with an election, so that a measured gap in service is caused by
+/// the cluster and not by the client.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A client's way to prove who it is: the token, and what it was got with, to get another.
+/// A client's login session: the current token, and the login needed to get a new one.
 #[derive(Default)]
 struct Session {
     token: Option<Token>,
     login: Option<Op>,
-    /// Where it logged in, if that was said: not every member can sign tokens.
+    /// The member that the login step named, if any. Not every member can sign JWTs.
     giver: Option<Members>,
-    /// Whether no new token was ever good, as happens where the clocks of those who sign and of those who verify lie farther apart
-    /// than tokens live. Then nobody logs in again for it.
+    /// Whether a step used up its attempts because every new token was rejected. This happens when the clocks of the
+    /// signing and verifying members differ by more than the token TTL. The client then stops renewing this session's
+    /// token.
     is_in_vain: bool,
 }
 
-/// One client.
+/// The state of one client while it runs its steps.
 struct Client {
     site: Arc<dyn Site>,
     caller: Caller,
@@ -45,11 +47,12 @@ struct Client {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, Session>,
-    /// Revision at which its last watch would go on.
+    /// Revision at which the client's last watch would resume.
     resume_at: Option<i64>,
 }
 
-/// Runs the plan's client at `planned`, called `name` and numbered from 1, to the end of its steps.
+/// Runs all steps of the client at index `planned` in the plan. `name` is the client's name in the history, and
+/// `number`, which starts at 1, selects its random stream.
 pub async fn run(site: Arc<dyn Site>, planned: usize, name: String, number: u64) {
     let plan = Arc::clone(site.plan());
     let planned = &plan.clients[planned];
@@ -100,7 +103,7 @@ impl Client {
         | Op::MoveLeader { to: member } = &step.op
             && site.id_of(*member).is_none()
         {
-            // It has not been added, and so nobody can name it.
+            // The member has not been added, so it has no ID to put in the request. Skip the step.
             return labels.returned(when.label.as_ref(), None);
         }
         labels.sent(when.label.as_ref());
@@ -121,7 +124,7 @@ impl Client {
         labels.returned(when.label.as_ref(), called.token);
     }
 
-    /// Makes the step's call, and repeats it if the client is of that kind.
+    /// Makes the step's call, and retries it if the client has `retry` set.
     async fn perform(&mut self, step: &Step, borrowed: Option<Token>) -> Called {
         let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let own_session = borrowed.is_none() && !step.when.anonymous;
@@ -166,7 +169,8 @@ impl Client {
         called
     }
 
-    /// Makes one call, or several at once. Of several, returns the first that does not meet the step's expectation, else the last.
+    /// Makes one attempt at the step: a single call, or `in_flight` concurrent calls. For concurrent calls, returns the
+    /// first that does not meet the step's expectation, or else the last.
     async fn once(&mut self, step: &Step, borrowed: Option<&Token>) -> Called {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
@@ -227,12 +231,12 @@ impl Client {
     }
 }
 
-/// Whether a login was refused for what it said, so that saying it again is no use.
+/// Returns whether a login was rejected for a reason that a retry cannot fix.
 fn is_final(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { code, .. } if code != "Unavailable")
 }
 
-/// The login that renews the session of `step`, wherever the step goes.
+/// Returns the login step that renews the session of `step`, with the same member and timeout as `step`.
 fn login_again(step: &Step, login: Op) -> Step {
     let mut again = Step::plain(login);
     again.when.session.clone_from(&step.when.session);
@@ -241,23 +245,23 @@ fn login_again(step: &Step, login: Op) -> Step {
     again
 }
 
-/// Why the set-up did not come to its end.
+/// The reason why a plan's set-up did not finish.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetupFailure {
-    /// A step was refused: the plan is wrong, or the server.
+    /// A step was rejected, which indicates a mistake in the plan or a bug in the server.
     Refused(String),
-    /// The cluster did not get it done.
+    /// The cluster did not elect a leader or complete a step in time.
     Stuck(String),
 }
 
-/// How long the whole set-up may take. No fault strikes before its end, so a healthy cluster needs one election and a
-/// few round trips.
+/// Timeout of the whole set-up. No fault is injected during the set-up, so a healthy cluster needs only one election
+/// and a few round trips.
 const SETUP_LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs the plan's set-up: each step until it is done.
+/// Runs the plan's set-up steps in order, retrying each until it succeeds.
 ///
 /// # Errors
-/// The step that was not done.
+/// Returns an error if a step is rejected or the set-up times out.
 pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
     let plan = Arc::clone(site.plan());
     let start = tokio::time::Instant::now();
@@ -287,7 +291,7 @@ pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
                         .returned(step.when.label.as_ref(), called.token.clone());
                     break;
                 }
-                // A repetition of something that was done after all is refused, because it is done.
+                // An earlier attempt with an unknown outcome took effect, so the retry is rejected as a duplicate.
                 Outcome::Refused { code, .. } if code != "Unavailable" && maybe_done => {
                     site.labels().returned(step.when.label.as_ref(), None);
                     break;

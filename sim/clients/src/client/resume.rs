@@ -2,7 +2,7 @@
 
 use gatehouse_judge::record::{Op, Outcome};
 
-/// The watch `op`, starting at `revision`.
+/// Returns a copy of the watch `op` that starts at `revision`.
 pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
     let mut op = op.clone();
     if let Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } = &mut op {
@@ -11,7 +11,8 @@ pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
     op
 }
 
-/// Revision at which to resume the watch `op`; `None` if it is no watch or was not created.
+/// Returns the revision at which to resume the watch `op`, or `None` if `op` is not a watch or the watch was not
+/// created.
 pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
     let (
         Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },

@@ -1,21 +1,23 @@
-//! When a client that follows etcd's documentation repeats a call: never if it may have been executed and changes
-//! something; reads and logins on another member when one is unavailable; anything, after a new login, when the
-//! server says that the token or its revision is out of date.
+//! The retry policy of a client that follows etcd's documentation:
+//!
+//! - A write that may have been executed is never retried.
+//! - Reads and logins are retried on another member when a member is unavailable.
+//! - Any call is retried after a new login when the server reports an invalid token or an old auth revision.
 
 use gatehouse_judge::record::{Op, Outcome};
 
-/// What to do after a call.
+/// The action that a retrying client takes after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Advice {
-    /// Take the outcome as it is.
+    /// Accept the outcome and do not retry.
     Accept,
-    /// Make the call again, elsewhere if the client has a choice.
+    /// Retry the call, on another member if the client has a choice.
     Repeat,
-    /// Log in again, then make the call again.
+    /// Log in again, then retry the call.
     LoginFirst,
 }
 
-/// Advice after `op` ended with `outcome`.
+/// Decides whether to retry `op` after `outcome`.
 pub(crate) fn advise(op: &Op, outcome: &Outcome) -> Advice {
     match outcome {
         Outcome::Ok(_) => Advice::Accept,
@@ -27,7 +29,7 @@ pub(crate) fn advise(op: &Op, outcome: &Outcome) -> Advice {
     }
 }
 
-/// The texts on which etcd's client gets itself another token.
+/// Returns whether `message` is one of the errors on which etcd's client fetches a new token.
 fn renews(message: &str) -> bool {
     [
         "etcdserver: invalid auth token",
@@ -36,7 +38,7 @@ fn renews(message: &str) -> bool {
     .contains(&message)
 }
 
-/// Whether executing it twice is as good as once.
+/// Returns whether executing `op` twice has the same effect as executing it once.
 fn repeatable(op: &Op) -> bool {
     match op {
         Op::Login { .. }

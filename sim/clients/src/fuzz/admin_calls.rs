@@ -1,11 +1,12 @@
-//! Calls of admins. User `root` and its role are left alone, since the proof of liveness needs them.
+//! Generates the calls of admin clients. They never change the user `root` or its role, because the liveness check
+//! needs both.
 
 use super::cast::{PASSWORDS, RANGES, ROLES, USERS, grant, password};
 use super::menu::Menu;
 use crate::chance::Rng;
 use gatehouse_judge::record::Op;
 
-/// What an admin may do at once; some things are several calls in a row.
+/// An action of an admin. Some actions consist of several consecutive calls.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     ChangePassword,
@@ -15,11 +16,11 @@ pub(super) enum Kind {
     RevokePermission,
     UserDelete,
     UserAdd,
-    /// Deleted and created again: the same name, another user.
+    /// Deletes a user and creates a new one with the same name.
     UserAgain,
     RoleDelete,
     RoleAdd,
-    /// The same with a role, which comes back without rights.
+    /// Deletes a role and creates a new one with the same name and no permissions.
     RoleAgain,
     Demote,
     Promote,
@@ -31,7 +32,7 @@ pub(super) enum Kind {
     RoleList,
 }
 
-/// How often each is drawn, next to the others.
+/// Relative weight of each admin action.
 const KINDS: [(u64, Kind); 19] = [
     (6, Kind::ChangePassword),
     (5, Kind::GrantRole),
@@ -54,7 +55,7 @@ const KINDS: [(u64, Kind); 19] = [
     (1, Kind::RoleList),
 ];
 
-/// The calls of one seed.
+/// Generates admin calls from the subset of actions that one seed has selected.
 pub(super) struct AdminCalls(Menu<Kind>);
 
 impl AdminCalls {
@@ -62,7 +63,7 @@ impl AdminCalls {
         AdminCalls(Menu::some_of(&KINDS, rng))
     }
 
-    /// One thing, as one or more calls.
+    /// Generates the calls of one random action.
     pub(super) fn draw(&self, rng: &mut Rng) -> Vec<Op> {
         let user = *rng.pick(&USERS).expect("not empty");
         let role = *rng.pick(&ROLES).expect("not empty");
@@ -111,7 +112,7 @@ impl AdminCalls {
     }
 }
 
-/// One of the user's passwords, the first more often than not.
+/// Returns a random password ID of `user`, most often the initial one.
 pub(super) fn any_password(user: &str, rng: &mut Rng) -> gatehouse_judge::text::Text {
     let number = if rng.chance(0.6) {
         1

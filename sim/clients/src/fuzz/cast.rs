@@ -1,13 +1,14 @@
-//! Who and what there is: users, roles, rights and keys, from pools so small that everything collides.
+//! The users, roles, permissions and keys of generated plans. The pools are small, so that calls often conflict.
 
 use crate::chance::Rng;
 use crate::plan::Step;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Keys that are written. Neighbours in the order of keys, so that the ends of ranges fall between, on and beside them.
+/// Keys that clients write. They are adjacent in key order, so that range bounds fall on, between and next to them.
 pub(super) const KEYS: [&str; 7] = ["a", "a0", "a1", "b", "b0", "c", "d"];
 
-/// Ranges that are granted and asked for: single keys, neighbours that touch, one inside another, open ends, everything.
+/// Ranges used in grants and requests: single keys, adjacent ranges, nested ranges, open-ended ranges and the whole key
+/// space.
 pub(super) const RANGES: [(&str, &str); 12] = [
     ("a", ""),
     ("b", ""),
@@ -23,24 +24,24 @@ pub(super) const RANGES: [(&str, &str); 12] = [
     ("b0", "c"),
 ];
 
-/// Roles that come and go.
+/// Roles that admins create and delete.
 pub(super) const ROLES: [&str; 3] = ["reader", "writer", "keeper"];
 
 /// The role that lets alice write a part of the keys at the start.
 pub(super) const ALICES_ROLE: &str = ROLES[0];
 
-/// Users that come and go. `boss` begins with role `root`; `dave` never gets a role at the start.
+/// Users that admins create and delete. `boss` starts with the role `root`, and `dave` always starts without a role.
 pub(super) const USERS: [&str; 5] = ["alice", "bob", "carol", "boss", "dave"];
 
-/// Who logs in beside the admins.
+/// The users that are not admins.
 pub(super) const ORDINARY: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
-/// The ids of a user's passwords: the first is the one it begins with.
+/// Returns the ID of `user`'s password with the given number. Number 1 is the initial password.
 pub(super) fn password(user: &str, number: u64) -> String {
     format!("{user}-{number}")
 }
 
-/// A login with the password that `user` begins with.
+/// Returns a login with `user`'s initial password.
 pub(super) fn login_as(user: &str) -> Op {
     Op::Login {
         user: user.into(),
@@ -48,15 +49,15 @@ pub(super) fn login_as(user: &str) -> Op {
     }
 }
 
-/// Most passwords of one user.
+/// Number of different passwords that one user can have.
 pub(super) const PASSWORDS: u64 = 2;
 
-/// What exists when the clients start.
+/// The permissions, role assignments and keys that exist when the clients start.
 pub(super) struct Cast {
     grants: Vec<(&'static str, Grant)>,
     roles_of: Vec<(&'static str, &'static str)>,
     keys: Vec<&'static str>,
-    /// Whether auth is on from the start.
+    /// Whether auth is enabled from the start.
     pub(super) auth_on: bool,
 }
 
@@ -68,7 +69,7 @@ impl Cast {
                 grants.push((role, grant(rng)));
             }
         }
-        // Somebody has a right to something, or nothing would ever be allowed.
+        // At least one user needs a permission, or no call would ever be allowed.
         let everything = Grant {
             kind: GrantKind::Readwrite,
             key: "a".into(),
@@ -91,7 +92,7 @@ impl Cast {
         }
     }
 
-    /// The set-up.
+    /// Returns the set-up steps that create this state.
     pub(super) fn setup(&self) -> Vec<Step> {
         let mut steps = vec![add("root"), grant_role("root", "root")];
         let role_add = |role: &&str| {
@@ -127,7 +128,7 @@ impl Cast {
     }
 }
 
-/// A right to some range.
+/// Returns a permission of a random kind on a random range.
 pub(super) fn grant(rng: &mut Rng) -> Grant {
     let (key, range_end) = *rng.pick(&RANGES).expect("not empty");
     let kinds = [GrantKind::Read, GrantKind::Write, GrantKind::Readwrite];

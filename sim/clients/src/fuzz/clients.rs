@@ -1,5 +1,5 @@
-//! What clients do: admins who change things, and users who log in, use their tokens here and there, lend them, or have
-//! none.
+//! Generates the main clients of a broad plan: admins that change users and roles, and ordinary clients that log in and
+//! use their token on various members, use another client's token, or send no token.
 
 use super::admin_calls::{AdminCalls, any_password};
 use super::cast::{Cast, ORDINARY};
@@ -8,23 +8,23 @@ use crate::chance::Rng;
 use crate::plan::{Client, Cluster, Expect, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 
-/// Longest pause of a busy client, and of one that comes by now and then, milliseconds.
+/// Choices for the longest pause between two calls, in milliseconds, from a busy client to an occasional one.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
 
-/// How a client behaves.
+/// The behaviour of a client that is not an admin.
 #[derive(Clone, Copy, Debug)]
 enum Manner {
-    /// Logs in once and goes on.
+    /// Logs in once and keeps the token.
     Steady,
     /// Logs in again every few calls.
     LogsInOften,
-    /// Has somebody else's token.
+    /// Uses alice's token.
     Borrows,
-    /// Presents none.
+    /// Sends no token.
     Anonymous,
-    /// Reads what its member has.
+    /// Makes all of its gets serializable.
     Local,
-    /// Has no rights, and writes all the same.
+    /// Writes as a user who starts without permissions.
     Refused,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn clients(cast: &Cast, cluster: &Cluster, rng: &mut Rng) -> Vec<Clie
         let calls = (&admin_calls, &mut data_calls);
         clients.push(admin("boss", "boss", cast, cluster, calls, rng));
     }
-    // Whose rights and tokens the others use, and who is there in every plan.
+    // Alice is in every plan, because other clients use her permissions and her token.
     clients.push(alice(cluster, &mut data_calls, rng));
     for number in 1..=rng.between(1, 4) {
         let manner = *rng.pick(&MANNERS).expect("not empty");
@@ -58,7 +58,7 @@ pub(super) fn clients(cast: &Cast, cluster: &Cluster, rng: &mut Rng) -> Vec<Clie
     clients
 }
 
-/// What a run must have seen at least: the clients that repeat have logged in, and somebody was allowed something.
+/// Returns the minimum that a run must observe: one successful login if auth starts enabled, and one allowed call.
 pub(super) fn expect(cast: &Cast) -> Expect {
     Expect {
         logins_ok: u64::from(cast.auth_on),
@@ -119,14 +119,14 @@ fn admin(
         ));
     }
     steps.push(login(user, format!("{user}-1").into(), Span::default()));
-    // Nobody takes a right from `root`, so that something is allowed in every run.
+    // `root` never loses its permissions, so this put gives every run an allowed call.
     if user == "root" {
         steps.push(step(data.put(rng), Span::default()));
     }
     for _ in 0..rng.between(3, 8) {
         let pause = pause(rng);
         for (at, op) in calls.draw(rng).into_iter().enumerate() {
-            // Calls that belong together follow each other closely.
+            // The calls of one action follow each other closely.
             let after = if at == 0 {
                 pause
             } else {
@@ -136,7 +136,8 @@ fn admin(
         }
     }
     if user == "root" {
-        // Faults may have cost it its first login; and its member may be lost for good, so it asks whoever answers.
+        // Faults may have made the first login fail, and the client's member may be permanently down. Log in and put
+        // again, on any member.
         let mut last = [
             login(user, format!("{user}-1").into(), pause(rng)),
             step(data.put(rng), Span::default()),
@@ -144,7 +145,7 @@ fn admin(
         for step in &mut last {
             step.when.member = Some(Members::Named(MemberName::Any));
         }
-        // The answer of one put may be lost with its member.
+        // Repeat the put, because a response can be lost when its member fails.
         last[1].when.repeat = Some(3);
         steps.extend(last);
     }

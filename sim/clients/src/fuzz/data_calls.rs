@@ -1,11 +1,11 @@
-//! Calls that touch keys.
+//! Generates key-value calls.
 
 use super::cast::{KEYS, RANGES};
 use super::menu::Menu;
 use crate::chance::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
-/// Kinds of calls that touch keys.
+/// The kind of a generated key-value call.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Put,
@@ -17,7 +17,7 @@ pub(super) enum Kind {
     Txn,
 }
 
-/// How often each is drawn, next to the others.
+/// Relative weight of each kind of call.
 const KINDS: [(u64, Kind); 7] = [
     (6, Kind::Put),
     (5, Kind::Get),
@@ -28,10 +28,10 @@ const KINDS: [(u64, Kind); 7] = [
     (3, Kind::Txn),
 ];
 
-/// Deepest nesting of transactions, the outer one included.
+/// Maximum nesting depth of transactions, counting the outermost.
 const DEPTH_MAX: u64 = 3;
 
-/// The calls of one seed.
+/// Generates key-value calls from the subset of kinds that one seed has selected.
 pub(super) struct DataCalls {
     kinds: Menu<Kind>,
     values: u64,
@@ -45,14 +45,14 @@ impl DataCalls {
         }
     }
 
-    /// A call.
+    /// Generates one random call.
     pub(super) fn draw(&mut self, rng: &mut Rng) -> Op {
         match self.kinds.draw(rng) {
             Kind::Put => self.put(rng),
             Kind::Get => get(rng, false, 0, false),
             Kind::GetLocal => get(rng, true, 0, false),
             Kind::GetInParts => get(rng, false, 0, true),
-            // Before anything, in the middle, or in the future.
+            // The revision may be before the first write, within the history, or in the future.
             Kind::GetOld => {
                 let revision = i64::try_from(rng.between(1, 25)).expect("small");
                 get(rng, false, revision, false)
@@ -62,7 +62,7 @@ impl DataCalls {
         }
     }
 
-    /// A put of a value that no other put of the plan writes.
+    /// Generates a put whose value is unique within the plan.
     pub(super) fn put(&mut self, rng: &mut Rng) -> Op {
         self.values += 1;
         Op::Put {
@@ -84,7 +84,7 @@ impl DataCalls {
 
     fn branch(&mut self, rng: &mut Rng, depth: u64) -> Vec<Op> {
         let mut ops = Vec::new();
-        // A key may be written once only in one branch, so there is one write at most.
+        // A branch must not write the same key twice, so it gets at most one write.
         let mut may_write = true;
         for _ in 0..rng.between(0, 2) {
             let write = may_write && rng.chance(0.5);
@@ -104,7 +104,7 @@ fn key(rng: &mut Rng) -> &'static str {
     rng.pick(&KEYS).expect("not empty")
 }
 
-/// A single key, or a range.
+/// Returns a random single key or range, as `(key, range_end)`.
 fn target(rng: &mut Rng) -> (&'static str, &'static str) {
     if rng.chance(0.5) {
         (key(rng), "")
@@ -149,7 +149,7 @@ fn compare(rng: &mut Rng) -> Compare {
     }
 }
 
-/// A put of one key that asks for nothing else.
+/// Returns a put of one key without a lease or options.
 pub(super) fn plain_put(key: &str, value: &str) -> Op {
     Op::Put {
         key: key.into(),
@@ -159,7 +159,7 @@ pub(super) fn plain_put(key: &str, value: &str) -> Op {
     }
 }
 
-/// A serializable read of one key.
+/// Returns a serializable read of one key.
 pub(super) fn local_get(key: &str) -> Op {
     Op::Get {
         key: key.into(),

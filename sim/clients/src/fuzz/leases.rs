@@ -1,20 +1,20 @@
-//! Leases in drawn plans: in some seeds keys hang on leases, which clients grant, renew, revoke and ask about.
+//! Adds leases to some generated plans: keys are attached to leases, which clients grant, renew, revoke and query.
 
 use super::menu::Menu;
 use crate::chance::Rng;
 use crate::plan::{Client, Step, When};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds that have leases.
+/// Fraction of the seeds that use leases.
 const SEEDS: f64 = 0.3;
 
-/// Share of a client's steps before which it does something with a lease, and of the puts that hang on one.
+/// Probability that a lease call is inserted before a step, and also the probability that a put gets a lease.
 const STEPS: f64 = 0.4;
 
-/// Few, so that clients meet.
+/// Lease IDs. There are few, so that clients often use the same lease.
 const LEASES: [i64; 3] = [1, 2, 3];
 
-/// Kinds of calls about leases.
+/// The kind of a generated lease call.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Grant,
@@ -24,7 +24,7 @@ enum Kind {
     List,
 }
 
-/// How often each is drawn, next to the others.
+/// Relative weight of each kind of call.
 const KINDS: [(u64, Kind); 5] = [
     (5, Kind::Grant),
     (1, Kind::Revoke),
@@ -33,11 +33,11 @@ const KINDS: [(u64, Kind); 5] = [
     (1, Kind::List),
 ];
 
-/// How long the leases live that are there from the start, seconds: longer than the rest of the set-up takes, and less than
-/// most runs.
+/// Range of the TTLs of the leases granted in the set-up, in seconds. They outlast the set-up but expire during most
+/// runs.
 const FIRST_TTL_S: (u64, u64) = (6, 12);
 
-/// Adds leases to what the clients do and find, or leaves everything as it is.
+/// For some seeds, adds leases to the set-up and lease calls to the clients.
 pub(super) fn add(setup: &mut Vec<Step>, clients: &mut [Client], rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -50,7 +50,7 @@ pub(super) fn add(setup: &mut Vec<Step>, clients: &mut [Client], rng: &mut Rng) 
             if !matches!(step.op, Op::Login { .. }) && rng.chance(STEPS) {
                 steps.push(like(&step, draw(&kinds, rng)));
             }
-            // What `root` puts is allowed in every run, and a lease may be gone.
+            // The puts of `root` must succeed in every run, so they get no lease, which might have expired.
             if client.name != "admin" {
                 hang(&mut step.op, rng);
             }
@@ -60,9 +60,10 @@ pub(super) fn add(setup: &mut Vec<Step>, clients: &mut [Client], rng: &mut Rng) 
     }
 }
 
-/// Leases with keys of several owners, before auth is on.
+/// Grants the initial leases in the set-up, before auth is enabled, and attaches some of the initial keys to them.
 fn begin(setup: &mut Vec<Step>, rng: &mut Rng) {
-    // There may be no key, and once auth is on the set-up may do nothing.
+    // Insert before the first put. If there is no put, insert before AuthEnable, after which the set-up has no
+    // permissions.
     let is_next = |step: &Step| matches!(step.op, Op::Put { .. } | Op::AuthEnable {});
     let first = setup.iter().position(is_next).unwrap_or(setup.len());
     for step in &mut setup[first..] {
@@ -78,7 +79,7 @@ fn begin(setup: &mut Vec<Step>, rng: &mut Rng) {
     setup.splice(first..first, grants);
 }
 
-/// A step with the same token and the same pause.
+/// Returns a step for `op` with the same token and the same pause as `step`.
 fn like(step: &Step, op: Op) -> Step {
     let When {
         after_ms,
@@ -112,7 +113,7 @@ fn draw(kinds: &Menu<Kind>, rng: &mut Rng) -> Op {
     }
 }
 
-/// Hangs some of the keys that the call puts on leases.
+/// Attaches random leases to some of the puts in `op`.
 fn hang(op: &mut Op, rng: &mut Rng) {
     match op {
         Op::Put { lease: of_key, .. } if rng.chance(STEPS) => *of_key = lease(rng),

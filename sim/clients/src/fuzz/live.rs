@@ -1,16 +1,18 @@
-//! Plans for clusters of which nothing is known but what clients are told: no calls whose answers others than clients decide.
+//! Plans for real clusters, which can be observed only through client responses. These plans omit calls whose results
+//! depend on anything other than the clients' own calls.
 
 use super::{Profile, broad_plan};
 use crate::plan::{Cluster, Expect, Plan, Span, Step, Tokens};
 use gatehouse_judge::record::Op;
 
-/// How much shorter pauses are than in a simulation, where a message takes ten times as long as on a real network nearby.
+/// Factor by which pauses are shortened. A simulated message takes about ten times as long as one on a real local
+/// network.
 const HASTE: u64 = 10;
 
-/// Longest time for one plan, milliseconds: many times what it takes.
+/// Time limit of one plan, in milliseconds. It is many times the usual duration.
 const LIMIT_MS: u64 = 60_000;
 
-/// The plan of `seed` for clients that somebody sends to real members; it passes [`Plan::check`].
+/// Generates the plan of `seed` for a real cluster. The result passes [`Plan::check`].
 pub fn live_plan(seed: u64) -> Plan {
     let mut plan = broad_plan(Profile::Auth, seed);
     plan.name = "live".to_owned();
@@ -24,8 +26,8 @@ pub fn live_plan(seed: u64) -> Plan {
     plan
 }
 
-/// Leaves out what real members cannot be told, and calls whose answers are no word of other clients' calls. Gives how many steps
-/// that are.
+/// Adapts `plan` to a real cluster. Removes the settings that only simulated members accept, and the calls whose
+/// results do not follow from the clients' calls alone. Returns the number of steps that were removed or replaced.
 pub fn for_real_members(plan: &mut Plan) -> usize {
     plan.cluster = Cluster {
         members: plan.cluster.members,
@@ -48,8 +50,8 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     left_out
 }
 
-/// Whether the step is one to be told of, and whether it keeps its place: others may wait for one with a label, so that a plain
-/// read stands in for it.
+/// Adapts `step` to a real cluster. Returns whether its call is checkable, and whether the step stays in the plan. An
+/// uncheckable step with a label stays as a plain read, because other steps may wait for the label.
 fn fit(step: &mut Step) -> (bool, bool) {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
@@ -70,7 +72,7 @@ fn fit(step: &mut Step) -> (bool, bool) {
     (false, step.when.label.is_some())
 }
 
-/// Whether the answer hangs on what clients do and on nothing else, once the operation has been made plain.
+/// Removes leases and streaming from `op`. Returns whether its result then depends on the clients' calls alone.
 fn is_told(op: &mut Op) -> bool {
     match op {
         op if op.has_options() => false,
@@ -78,7 +80,7 @@ fn is_told(op: &mut Op) -> bool {
             *lease = 0;
             true
         }
-        // Not every release has it.
+        // Not every etcd release supports RangeStream.
         Op::Get { in_parts, .. } => {
             *in_parts = false;
             true
@@ -92,7 +94,7 @@ fn is_told(op: &mut Op) -> bool {
             }
             told
         }
-        // Which releases answer it to whom differs.
+        // Releases of etcd differ in which users may call AuthStatus.
         Op::AuthStatus {}
         | Op::Compact { .. }
         | Op::Watch { .. }

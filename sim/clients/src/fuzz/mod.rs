@@ -1,9 +1,9 @@
-//! Plans from a seed number, for fuzzing. A profile says what the plans are after; the seed decides everything else. Each
-//! seed leaves some kinds of calls and of faults out (swarm testing): a run that does few things, and those often, gets
-//! to places where a run that does everything never is.
+//! Generates plans from a seed, for fuzzing. The profile selects what the plans test, and the seed decides everything
+//! else. Each seed omits some kinds of calls and faults (swarm testing): a run that does a few things often reaches
+//! states that a run that does everything never reaches.
 //!
-//! What is drawn is a plan like any other: it can be written to a file, read, cut down and run without its seed. One
-//! generator per part, so that a change of one part does not shift the others.
+//! A generated plan is an ordinary plan: it can be written to a file, read, minimised and run without its seed. Each
+//! part of a plan has its own RNG, so that a change in one part does not affect the others.
 
 mod admin_calls;
 mod cast;
@@ -37,7 +37,8 @@ use encounters::{
     corners, crowd, edges, in_flight, last_moment, locks, options, outdated, races, upkeep,
 };
 
-/// The parts of a plan that draw on their own; the numbers are part of what a seed means.
+/// The parts of a plan that each have their own RNG. The numbers must not change, because they determine which plan a
+/// seed produces.
 #[derive(Clone, Copy)]
 enum Part {
     Shape = 1,
@@ -73,7 +74,7 @@ fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
     Rng::new(seed, Purpose::Plan(profile as u64 * 100 + part as u64))
 }
 
-/// The plan of `seed`; it passes [`Plan::check`].
+/// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: Profile, seed: u64) -> Plan {
     let rng = &mut generator(profile, seed, Part::Costs);
     if costs::is_topic(profile, rng) {
@@ -115,10 +116,10 @@ fn v3_plan(profile: Profile, seed: u64) -> Plan {
     focused::plan(profile, frame, rng)
 }
 
-/// Share of the seeds whose plans are focused.
+/// Fraction of the seeds that produce a focused plan.
 const FOCUSED: f64 = 0.55;
 
-/// A plan in which clients of many kinds work for some ten seconds, and faults strike at any time.
+/// Generates a broad plan: many kinds of clients run for about ten seconds, with faults at random times.
 fn broad_plan(profile: Profile, seed: u64) -> Plan {
     let rng = |part| generator(profile, seed, part);
     let mut shape = rng(Part::Shape);
@@ -189,7 +190,7 @@ fn liveness() -> Liveness {
     }
 }
 
-/// The plan of `seed` for those who ask over the v2 API alone.
+/// Generates a plan whose clients use only the v2 API.
 fn v2_plan(seed: u64) -> Plan {
     let profile = Profile::V2;
     let rng = |part| generator(profile, seed, part);
@@ -217,7 +218,7 @@ fn v2_plan(seed: u64) -> Plan {
     }
 }
 
-/// A plan of `seed` in which nobody does anything.
+/// Returns a plan for `seed` without steps or faults.
 fn empty(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Plan {
     let profile = profile.name();
     Plan {
@@ -240,5 +241,5 @@ fn empty(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Pla
     }
 }
 
-/// Virtual time after which a run counts as stuck: many times what the slowest plan takes.
+/// Virtual time after which a run counts as stuck, in milliseconds. It is many times the duration of the slowest plan.
 const LIMIT_MS: u64 = 300_000;

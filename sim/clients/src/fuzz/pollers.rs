@@ -1,4 +1,5 @@
-//! Clients that poll one member with calls that it answers from its own state, whether it is up, starting or joining.
+//! Generates clients that poll one member with calls that it serves from local state, whether it is up, starting or
+//! joining.
 
 use super::cast::{KEYS, login_as};
 use super::data_calls::local_get;
@@ -6,10 +7,11 @@ use crate::chance::Rng;
 use crate::plan::{Client, Cluster, MemberName, Members, Span, Step};
 use gatehouse_judge::record::{HealthProbe, Op, WatchOptions};
 
-/// Share of the broad plans with a poller.
+/// Fraction of the broad plans that have a poller.
 const SEEDS: f64 = 0.25;
 
-/// Time over which a broad plan's poller spreads its calls, milliseconds: as long as faults begin.
+/// Time over which a broad plan's poller spreads its calls, in milliseconds. It equals the period in which faults can
+/// start.
 const BROAD_PLAN_MS: u64 = 7_000;
 
 const PROBES: [HealthProbe; 4] = [
@@ -19,7 +21,7 @@ const PROBES: [HealthProbe; 4] = [
     HealthProbe::Livez,
 ];
 
-/// In some broad plans, adds a poller for any machine, spares included.
+/// For some seeds, adds a client that polls a random machine, which may be a spare.
 pub(super) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
     if rng.chance(SEEDS) {
         let member = rng.between(1, cluster.machines());
@@ -27,8 +29,8 @@ pub(super) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
     }
 }
 
-/// A client that makes `count` calls to `member` within about `lasts_ms`, with and without a token. It logs in at the leader,
-/// since `member` may not run yet.
+/// Returns a client that makes `count` calls to `member` within about `lasts_ms`, some with a token and some without.
+/// The client logs in at the leader, because `member` may not be running yet.
 pub(super) fn poller(name: &str, member: u64, count: u64, lasts_ms: u64, rng: &mut Rng) -> Client {
     let mut login = Step::plain(login_as(rng.one_of(&["root", "root", "alice"])));
     login.when.member = Some(Members::Named(MemberName::Leader));
@@ -69,7 +71,7 @@ fn local_call(rng: &mut Rng) -> Op {
     }
 }
 
-/// A watch of every key that asks for progress notifications.
+/// Returns a watch on all keys that requests progress notifications.
 pub(super) fn watch_with_progress(for_ms: u64) -> Op {
     Op::WatchWith {
         key: "\0".into(),

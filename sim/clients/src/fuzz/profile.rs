@@ -1,24 +1,24 @@
-//! What a fuzzing session is after.
+//! Fuzzing profiles, which select what generated plans test.
 
 use gatehouse::planted::Bug;
 
-/// What plans are after.
+/// The mix of calls and faults from which plans are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Profile {
-    /// Everything.
+    /// All kinds of v3 calls and all faults.
     Default,
-    /// Auth changes against calls, with few faults.
+    /// Auth changes that race with other calls, with few faults.
     Auth,
-    /// Crashes, disks, logs that are cut short and snapshots.
+    /// Crashes, disk faults, log truncation and snapshots.
     Disk,
-    /// Signed tokens on clocks that are wrong, with few other faults.
+    /// JWTs with clock drift and clock jumps, and few other faults.
     Jwt,
-    /// Etcd's v2 API, with few faults.
+    /// etcd's v2 API, with few faults.
     V2,
 }
 
 impl Profile {
-    /// Every profile.
+    /// All profiles.
     pub const ALL: [Profile; 5] = [
         Profile::Default,
         Profile::Auth,
@@ -27,7 +27,7 @@ impl Profile {
         Profile::V2,
     ];
 
-    /// The name on the command line.
+    /// Returns the profile's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Profile::Default => "default",
@@ -38,10 +38,10 @@ impl Profile {
         }
     }
 
-    /// The profile whose plans are after bugs of this kind.
+    /// Returns the profile whose plans are designed to expose `bug`.
     pub fn showing(bug: Bug) -> Profile {
         match bug {
-            // Those need a start, a snapshot, a change of the members or a disk that has lost something.
+            // These bugs need a restart, a snapshot, a membership change or data loss on a disk.
             Bug::TokenTableVolatile
             | Bug::StaleMemberCheckB
             | Bug::CommitSkipsSync
@@ -69,17 +69,17 @@ impl Profile {
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
             | Bug::TokenKeeperLockCycle => Profile::Disk,
-            // Those are about what signed tokens say.
+            // These bugs concern the claims of JWTs.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {
                 Profile::Jwt
             }
             Bug::V2DecidedByReceiver => Profile::V2,
-            // All others need auth changes beside calls.
+            // All other bugs need auth changes that race with other calls.
             _ => Profile::Auth,
         }
     }
 
-    /// The profile of this name.
+    /// Returns the profile called `name`, if there is one.
     pub fn named(name: &str) -> Option<Profile> {
         Profile::ALL
             .into_iter()

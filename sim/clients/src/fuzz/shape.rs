@@ -1,4 +1,4 @@
-//! The frame of a plan: cluster, tokens, network and windows.
+//! Generates the configuration of a plan: cluster, tokens, network and delay windows.
 
 use super::profile::Profile;
 use crate::chance::Rng;
@@ -6,7 +6,7 @@ use crate::plan::{Client, Cluster, Network, Span, Tokens, Window};
 use gatehouse::window;
 use gatehouse_judge::record::Retention;
 
-/// Fastest and slowest clock, millionths.
+/// Maximum clock drift in either direction, in parts per million.
 const DRIFT_PPM_MAX: u64 = 50_000;
 
 pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
@@ -44,10 +44,10 @@ pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
     }
 }
 
-/// Share of the seeds in which members compare their states; where a bug is looked for in what users may do, they do not.
+/// Fraction of the seeds with corruption checks. Only the `default` and `disk` profiles enable them.
 const COMPARES: f64 = 0.3;
 
-/// In some seeds members compare their states, and must not find anything.
+/// For some seeds, makes the members compare their states. The comparisons must find no difference.
 pub(super) fn compare(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
     if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(COMPARES) {
         cluster.compare_ms = rng.between(100, 2_000);
@@ -55,17 +55,18 @@ pub(super) fn compare(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
     }
 }
 
-/// Share of the seeds in which the cluster compacts by itself.
+/// Fraction of the seeds with automatic compaction.
 const FORGETS: f64 = 0.15;
 
-/// In some seeds the past is soon gone. That it is kept by number shows after five minutes only, which no drawn plan takes.
+/// For some seeds, enables periodic compaction with a short retention. Retention by revision count is not used, because
+/// it first compacts after five minutes and no generated plan runs that long.
 pub(super) fn forget(cluster: &mut Cluster, rng: &mut Rng) {
     if rng.chance(FORGETS) {
         cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
     }
 }
 
-/// A clock's drift, millionths.
+/// Returns a random clock drift, in parts per million.
 pub(super) fn drift(rng: &mut Rng) -> i64 {
     let drift = i64::try_from(rng.between(0, 2 * DRIFT_PPM_MAX)).expect("small");
     drift - i64::try_from(DRIFT_PPM_MAX).expect("small")
@@ -77,7 +78,8 @@ pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> Tokens {
     let few = rng.chance(0.15);
     Tokens {
         ttl_ms: if short_lived {
-            // At least ten heartbeats; and not so short that reading the hashes of all members outlasts reports of use.
+            // The TTL must be at least ten heartbeats, and long enough for a token to stay valid while the hashes of
+            // all members are read.
             rng.between(2_000, 6_000)
         } else {
             plain.ttl_ms
@@ -101,10 +103,11 @@ pub(super) fn network(rng: &mut Rng) -> Network {
     }
 }
 
-/// Share of the seeds that go on for long.
+/// Fraction of the seeds that produce a long plan.
 const LONG: f64 = 0.04;
 
-/// In some seeds everybody does the same again and again, so that what is left of one time meets the next.
+/// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
+/// previous one.
 pub(super) fn prolong(clients: &mut [Client], rng: &mut Rng) {
     if !rng.chance(LONG) {
         return;
@@ -113,7 +116,7 @@ pub(super) fn prolong(clients: &mut [Client], rng: &mut Rng) {
     for client in clients {
         let mut again = client.steps.clone();
         for step in &mut again {
-            // There is one of each.
+            // Labels must be unique.
             step.when.label = None;
         }
         for _ in 0..times {
@@ -122,7 +125,7 @@ pub(super) fn prolong(clients: &mut [Client], rng: &mut Rng) {
     }
 }
 
-/// Some windows are held open in some seeds, each on all members or on one.
+/// Selects a random subset of the delay windows. Each adds delays on one member or on all.
 pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<Window> {
     let mut windows = Vec::new();
     for window in window::Window::ALL {

@@ -1,23 +1,23 @@
-//! Signed tokens, on top of a plan like any other: how they are signed, where people log in, and what somebody signs who needs no
-//! login.
+//! Adapts a generated plan to JWTs: chooses the signing method, the members that handle logins, and the tokens that are
+//! signed outside the cluster.
 
 use crate::chance::Rng;
 use crate::plan::{Client, Cluster, Fault, FaultKind, Issue, Members, SignedTokens, Step};
 use gatehouse_judge::record::Op;
 
-/// Methods, the quick ones more often.
+/// Signing methods. The fast ones are listed twice, so that they are chosen more often.
 const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"];
 
-/// How long tokens live, seconds: some end under way.
+/// Choices for the token TTL, in seconds. The short ones expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
-/// Farthest that most jumps of a clock go, milliseconds: about as far as tokens live.
+/// Bound on most clock jumps, in milliseconds. It is of the same order as the token TTLs.
 const JUMP_MS: i64 = 12_000;
 
 pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
     let method = *rng.pick(&METHODS).expect("not empty");
     let ttl_s = *rng.pick(&TTLS_S).expect("not empty");
-    // The first member signs, or nobody could log in.
+    // Member 1 can always sign, so that logins are possible.
     let others = (2..=cluster.members).filter(|_| rng.chance(0.3));
     let mut verify_only: Vec<u64> = others.collect();
     if method == "HS256" {
@@ -30,8 +30,8 @@ pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
     }
 }
 
-/// Whether `faults` end the only member that can issue tokens, after which nobody can log in. `docs/server.md`: "A member that has
-/// only the public key verifies tokens and does not issue them."
+/// Returns whether `faults` permanently stop the only member that can issue tokens, after which no login can succeed.
+/// `docs/server.md`: "A member that has only the public key verifies tokens and does not issue them."
 pub(super) fn loses_only_signer(
     signed: &SignedTokens,
     cluster: &Cluster,
@@ -47,7 +47,8 @@ pub(super) fn loses_only_signer(
         && faults.iter().any(ends_first)
 }
 
-/// Sends logins to members that sign, as a rule, and lets somebody sign tokens for some clients that give up easily.
+/// Directs most logins to members that can sign. For clients without `retry`, replaces some logins with externally
+/// signed tokens.
 pub(super) fn clients(
     clients: &mut [Client],
     signed: &SignedTokens,
@@ -71,7 +72,7 @@ pub(super) fn clients(
     }
 }
 
-/// Makes of a login the question for the auth revision, and a token that is signed with it.
+/// Replaces a login with an AuthStatus call, whose auth revision is used to sign a token outside the cluster.
 fn issue(step: &mut Step, user: String, rng: &mut Rng) {
     step.op = Op::AuthStatus {};
     step.when.issue = Some(Issue {
@@ -82,7 +83,7 @@ fn issue(step: &mut Step, user: String, rng: &mut Rng) {
     });
 }
 
-/// Lets most clocks jump no farther than tokens live.
+/// Limits most clock jumps to `JUMP_MS`, so that they are comparable to the token TTLs.
 pub(super) fn faults(faults: &mut [Fault], rng: &mut Rng) {
     for fault in faults {
         if let FaultKind::ClockJump { ms, .. } = &mut fault.kind

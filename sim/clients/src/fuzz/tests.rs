@@ -1,4 +1,4 @@
-//! Generated plans make sense, and cover what they are after.
+//! Tests that generated plans are valid and cover the intended calls and faults.
 
 use super::*;
 use crate::plan::{Client, FaultKind};
@@ -51,7 +51,8 @@ fn some_seeds_have_leases_and_some_have_watches() {
     let count = |is_meant: fn(&Op) -> bool| {
         let has_it = |seed: &u64| {
             let clients = broad_plan(Profile::Default, *seed).clients;
-            // Whoever wants a lock has a lease for that alone, and one client is there to use them.
+            // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
+            // request options.
             let is_other = |client: &&Client| {
                 !client.name.starts_with("locker") && client.name != options::USER
             };
@@ -106,7 +107,7 @@ fn every_kind_of_fault_is_drawn_by_some_seed() {
     let disk = kinds_of(Profile::Disk);
     assert_eq!(disk, of_disks.map(str::to_owned).into());
     let all = kinds_of(Profile::Default);
-    // `restart`, `resume` and `heal` are the ends of others.
+    // `restart`, `resume` and `heal` are not generated, because they only end other faults.
     assert_eq!(all.len(), 19, "{all:?}");
 }
 

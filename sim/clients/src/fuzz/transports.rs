@@ -1,9 +1,9 @@
-//! Varies how the steps of a generated plan are sent: through the JSON gateway, or several at once.
+//! Varies how the steps of a generated plan are sent: through the JSON gateway, or as several concurrent calls.
 
 use crate::chance::Rng;
 use crate::plan::Client;
 
-/// Share of the plans that use each way.
+/// Fraction of the plans that use the JSON gateway, and independently the fraction that use concurrent calls.
 const SEEDS: f64 = 0.15;
 
 pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
@@ -14,7 +14,8 @@ pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
             {
                 step.when.json = true;
             }
-            // Calls that are sent at once are not retried, and a plan counts on the success of its retrying clients.
+            // Concurrent calls are not retried, so leave out the retrying clients, whose calls the plan expects to
+            // succeed.
             if pipelines && !client.retry && step.op.is_data() && rng.chance(0.15) {
                 step.when.in_flight = Some(rng.between(2, 8));
             }

@@ -1,5 +1,5 @@
-//! What is asked over etcd's v2 API: an administrator or two who take rights away and give them back, and users who read, write and
-//! watch a few keys wherever they come by.
+//! Generates the workload for etcd's v2 API: one or two admins who revoke and grant permissions, and users who read,
+//! write and watch a few keys on various members.
 
 use crate::chance::Rng;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
@@ -11,14 +11,16 @@ const PATTERNS: [&str; 4] = ["/a", "/a*", "/b", "/*"];
 const ROLES: [&str; 2] = ["reader", "writer"];
 const USERS: [&str; 2] = ["alice", "bob"];
 
-/// The step that switches auth on, where it is not on from the start, and the one after it.
+/// Label of the step that enables auth, in plans that start with auth disabled.
 pub(super) const SWITCHING: &str = "switching";
+/// Label of the step after auth is enabled, which deletes the `guest` role.
 pub(super) const GUARDED: &str = "guarded";
 
-/// Longest pauses, milliseconds.
+/// Choices for the longest pause between two steps, in milliseconds.
 const PAUSES_MS: [u64; 3] = [20, 150, 800];
 
-/// Set-up and clients, and whether auth is on from the start. `values` counts what has been written.
+/// Generates the set-up and the clients, and returns them with whether auth is enabled from the start. The counter
+/// makes each written value unique.
 pub(super) fn story(values: &mut u64, rng: &mut Rng) -> (Vec<Step>, Vec<Client>, bool) {
     let mut setup: Vec<Step> = KEYS.iter().map(|key| plain(put(key, values))).collect();
     for role in ROLES {
@@ -98,7 +100,7 @@ fn client(name: &str, mut steps: Vec<Step>, rng: &mut Rng) -> Client {
     }
 }
 
-/// What an administrator does.
+/// Generates a random request of an admin.
 fn change(rng: &mut Rng, values: &mut u64) -> V2Ask {
     let user = *rng.pick(&USERS).expect("not empty");
     let role: Text = (*rng.pick(&ROLES).expect("not empty")).into();
@@ -115,7 +117,7 @@ fn change(rng: &mut Rng, values: &mut u64) -> V2Ask {
     }
 }
 
-/// What anybody does.
+/// Generates a random read, write or watch.
 fn wish(rng: &mut Rng, values: &mut u64) -> V2Ask {
     let key = *rng.pick(&KEYS).expect("not empty");
     match rng.between(1, 8) {
@@ -128,7 +130,7 @@ fn wish(rng: &mut Rng, values: &mut u64) -> V2Ask {
     }
 }
 
-/// Writes what nobody else writes.
+/// Returns a put whose value is unique within the plan.
 pub(super) fn put(key: &str, values: &mut u64) -> V2Ask {
     *values += 1;
     V2Ask::Put {

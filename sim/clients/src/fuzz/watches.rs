@@ -1,4 +1,4 @@
-//! Watches in drawn plans: in some seeds there are clients that do nothing but watch.
+//! Adds clients that only watch to some generated plans.
 
 use super::admin_calls::any_password;
 use super::cast::{ORDINARY, RANGES};
@@ -6,13 +6,13 @@ use crate::chance::Rng;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds that have watches.
+/// Fraction of the seeds that have watches.
 const SEEDS: f64 = 0.3;
 
-/// Longest time for which a client listens, milliseconds: several auth changes of a busy admin.
+/// Maximum duration of a watch, in milliseconds. It spans several auth changes by a busy admin.
 const FOR_MS_MAX: u64 = 3_000;
 
-/// Adds clients that watch, or leaves everything as it is. They come last, so that the others stay who they are.
+/// For some seeds, adds clients that watch. They are appended, so that the other clients keep their numbers.
 pub(super) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -55,7 +55,7 @@ fn watcher(number: u64, rng: &mut Rng) -> Client {
 
 fn watch(rng: &mut Rng) -> Op {
     let (key, range_end) = *rng.pick(&RANGES).expect("not empty");
-    // Long gone, just now, or in the future.
+    // The start revision may be far in the past, recent, or in the future.
     let start = if rng.chance(0.4) {
         rng.between(1, 40)
     } else {

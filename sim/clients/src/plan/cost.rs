@@ -1,31 +1,33 @@
-//! Estimates the time that a plan's work takes on its network, disks and processors, and decides whether the plan describes a healthy
-//! cluster: one that is slow at most, and configured for that as `docs/server.md` asks in "Slow networks and disks".
+//! Estimates how long a plan's work takes on its network, disks and CPUs, and decides whether the plan describes a
+//! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
+//! `docs/server.md` recommends.
 
 use super::{Plan, Step};
 use gatehouse_judge::record::Op;
 
-/// Bytes of a log entry besides keys and values, with the messages that carry it: an upper estimate.
+/// Upper estimate of the bytes that a log entry and its raft messages need in addition to keys and values.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
-/// Rows in a step of a compaction on an idle simulated member.
+/// Number of rows that an idle simulated member processes in one compaction step.
 const SWEEP_STEP_ROWS: u64 = 8;
 
-/// Time that a packet waits for those of other connections on a link of limited bandwidth, there and back, milliseconds.
+/// Time per round trip that packets queue behind those of other connections on a link with limited bandwidth, in
+/// milliseconds.
 const QUEUEING_MS: u64 = 40;
 
-/// Least that a link must carry in one heartbeat interval, bits.
+/// Minimum number of bits that a link must carry in one heartbeat interval.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
-/// Longest mean round trip of a network that counts as local, milliseconds.
+/// Highest mean round-trip time at which a network counts as local, in milliseconds.
 const LOCAL_ROUND_TRIP_MS: u64 = 100;
 
-/// An amount of work for a cluster.
+/// An estimate of the bytes and rows that a cluster must process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Work {
-    /// Bytes that go from the leader to each follower.
+    /// Bytes sent from the leader to each follower.
     pub bytes: u64,
-    /// Rows that each member writes.
+    /// Number of rows that each member writes.
     pub rows: u64,
 }
 
@@ -68,29 +70,29 @@ impl Work {
 }
 
 impl Plan {
-    /// Longest round trip, milliseconds.
+    /// Returns the longest round-trip time, including queueing, in milliseconds.
     pub fn round_trip_ms(&self) -> u64 {
         let queueing = self.network.bandwidth_kbit.map_or(0, |_| QUEUEING_MS);
         2 * self.network.latency_ms.high + queueing
     }
 
-    /// Mean round trip in milliseconds, unless the network is a local one.
+    /// Returns the mean round-trip time in milliseconds, or `None` if the network counts as local.
     pub fn long_round_trip_ms(&self) -> Option<u64> {
         let latency = self.network.latency_ms;
         Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)
     }
 
-    /// Longest sync that the plan asks for, milliseconds; 0 for ordinary disks.
+    /// Returns the longest sync time that the plan configures, in milliseconds, or 0 for default disks.
     pub fn sync_ms(&self) -> u64 {
         self.cluster.sync_ms.map_or(0, |span| span.high)
     }
 
-    /// Time after which a member gives up a request, milliseconds.
+    /// Returns the members' request timeout, in milliseconds.
     pub fn request_timeout_ms(&self) -> u64 {
         5_000 + 2 * self.cluster.election_ms
     }
 
-    /// The work of all steps.
+    /// Returns the total work of the set-up and all clients.
     pub fn total_work(&self) -> Work {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
@@ -101,28 +103,30 @@ impl Plan {
         work.fold(Work::default(), Work::plus)
     }
 
-    /// Time that a link needs for `work`, milliseconds.
+    /// Returns the time that a link needs to transfer `work`, in milliseconds.
     pub fn transfer_ms(&self, work: Work) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
     }
 
-    /// Time that the slowest processor needs for `work`, milliseconds.
+    /// Returns the time that the slowest member needs to apply `work`, in milliseconds.
     pub fn apply_ms(&self, work: Work) -> u64 {
         let row_us = self.cluster.row_us.map_or(0, |span| span.high);
         (work.rows * row_us).div_ceil(1_000)
     }
 
-    /// Shortest election timeout that suits the plan's costs, milliseconds: five round trips and two turns of the event loop.
+    /// Returns the shortest election timeout that suits the plan's costs, in milliseconds: five round trips plus two
+    /// iterations of the event loop.
     pub fn suitable_election_ms(&self) -> u64 {
-        // A turn applies what is in flight, and takes a step of a compaction that is twice as large.
+        // One iteration applies the work in flight, and runs a compaction step of twice that size.
         let rows = 3 * self.peak_work().rows + SWEEP_STEP_ROWS;
         let turn = self.apply_ms(Work { bytes: 0, rows }) + 2 * self.sync_ms();
         5 * self.round_trip_ms() + 2 * turn
     }
 
-    /// Whether the cluster must keep its leader and answer every call: nothing fails, the election timeout suits the costs, the load
-    /// fits into the request timeout, and every client waits for that long.
+    /// Returns whether the cluster must keep its leader and serve every call. This holds if the plan has no faults, the
+    /// election timeout suits the costs, the load fits within the request timeout, and every client waits at least that
+    /// long.
     pub fn is_healthy(&self) -> bool {
         let (cluster, network) = (&self.cluster, &self.network);
         let is_undisturbed = self.faults.is_empty()
@@ -144,7 +148,7 @@ impl Plan {
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
-    /// The most work that is in flight at one time.
+    /// Returns the largest amount of work that can be in flight at once.
     fn peak_work(&self) -> Work {
         let clients = self.clients.iter().map(|client| {
             let steps = client.steps.iter().map(|step| Work::of(&step.op));
@@ -154,7 +158,8 @@ impl Plan {
         clients.fold(Work::default(), Work::plus)
     }
 
-    /// Upper estimate for a call at a follower, whose data crosses a link twice, and which may have the whole log to catch up with.
+    /// Returns an upper estimate of the duration of a call at a follower, in milliseconds. The call's data crosses a
+    /// link twice, and the follower may have to apply the whole log first.
     fn longest_call_ms(&self) -> u64 {
         2 * self.transfer_ms(self.peak_work())
             + self.apply_ms(self.total_work())
@@ -162,7 +167,7 @@ impl Plan {
     }
 }
 
-/// Whether [`Work::of`] is an upper estimate for `op`, and the call waits for nothing but the cluster's own work.
+/// Returns whether [`Work::of`] is an upper estimate for `op`, and the call waits only for the cluster's own work.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

@@ -1,229 +1,232 @@
-//! Faults as values: what strikes, whom, when and for how long.
+//! The faults of a plan: their kind, target, start and duration.
 
 use super::split::split;
 use super::{Members, Span};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// One fault.
+/// A fault that a plan injects.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Fault {
-    /// What it does, and to whom.
+    /// The kind of the fault and its target.
     #[serde(flatten)]
     pub kind: FaultKind,
-    /// When it strikes, and for how long.
+    /// The start and duration of the fault.
     #[serde(flatten)]
     pub when: FaultTime,
 }
 
-/// When a fault strikes and for how long.
+/// The start and duration of a fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultTime {
-    /// Virtual time since the clients started, or since the label was reached, milliseconds.
+    /// Start of the fault, in milliseconds of virtual time after the clients have started or after the awaited step.
     pub at_ms: Span,
-    /// Counts from the moment in which the step of this label returned.
+    /// Label of a step. If set, `at_ms` counts from the time at which that step returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// Counts from the moment in which the step of this label was sent.
+    /// Label of a step. If set, `at_ms` counts from the time at which that step is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_start: Option<String>,
-    /// How long it lasts, milliseconds; without it, until something undoes it or the healing at the end.
+    /// Duration of the fault, in milliseconds. If unset, the fault lasts until another fault undoes it, or until all
+    /// faults are healed at the end of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<Span>,
 }
 
-/// Names of the fields of [`FaultTime`]; a test keeps the two in step.
+/// Field names of [`FaultTime`]. A test checks that the list is complete.
 const TIME_FIELDS: [&str; 4] = ["at_ms", "wait_for", "wait_for_start", "for_ms"];
 
-/// What strikes.
+/// The kind of a fault, with its target and parameters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultKind {
-    /// Cuts the power of a member: what its disk had not synced may be lost or torn. `for_ms` later it boots again.
+    /// Cuts a member's power. Data that was not synced may be lost or torn. The member restarts after `for_ms`.
     Kill {
-        /// Member without power.
+        /// The member that loses power.
         member: Members,
     },
-    /// Boots a member again, killed before or not.
+    /// Restarts a member, whether or not it was killed before.
     Restart {
-        /// Member that boots.
+        /// The member to restart.
         member: Members,
-        /// Installs this version before; a member never gets an older one.
+        /// Server version to install before the restart. A member is never downgraded.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<String>,
     },
-    /// Switches on a spare machine for the first time: it joins the cluster to which it has been added.
+    /// Starts a spare machine for the first time. It then joins the cluster, to which it must have been added.
     Join {
-        /// Which spare.
+        /// Number of the spare machine.
         member: u64,
     },
-    /// Freezes a member; its connections stay open. `for_ms` later it goes on.
+    /// Pauses a member, leaving its connections open. The member resumes after `for_ms`.
     Pause {
-        /// Member that stands still.
+        /// The member to pause.
         member: Members,
     },
-    /// Lets a frozen member go on.
+    /// Resumes a paused member.
     Resume {
-        /// Member that stood still.
+        /// The member to resume.
         member: Members,
     },
-    /// Cuts the links between two groups of members; clients still reach both.
+    /// Cuts the links between two groups of members. Clients can still reach both groups.
     Partition {
-        /// Members of one side.
+        /// The members of the first group.
         a: Vec<u64>,
-        /// Members of the other side.
+        /// The members of the second group.
         b: Vec<u64>,
-        /// Which way nothing passes.
+        /// The directions in which messages are blocked.
         #[serde(default, skip_serializing_if = "Direction::is_both")]
         direction: Direction,
     },
-    /// Cuts a member off from its peers, so that it lags; clients still reach it.
+    /// Cuts a member off from its peers, so that it lags. Clients can still reach it.
     CutOff {
-        /// Member that lags.
+        /// The member to cut off.
         member: Members,
-        /// One way: nothing reaches it, and what it sends arrives.
+        /// The directions in which messages are blocked. With `OneWay`, the member receives nothing, but its own
+        /// messages arrive.
         #[serde(default, skip_serializing_if = "Direction::is_both")]
         direction: Direction,
     },
-    /// Cuts a member, the leader as a rule, off from its peers until the others have a leader; `for_ms` later it is joined
-    /// to them again. Clients still reach it: what they propose to it meanwhile is a log tail that must be removed.
+    /// Cuts a member, usually the leader, off from its peers until they have elected a leader, and reconnects it
+    /// `for_ms` later. Clients can still reach it, so their proposals form an uncommitted log tail that must later be
+    /// truncated.
     CutPeers {
-        /// Member whose log gets the tail.
+        /// The member to cut off.
         member: Members,
     },
-    /// Cuts a member off from everything, clients included.
+    /// Cuts a member off from both its peers and all clients.
     Isolate {
-        /// Member that nobody reaches.
+        /// The member to isolate.
         member: Members,
     },
-    /// Makes every message travel this long.
+    /// Changes the latency of all messages.
     Latency {
-        /// How long, milliseconds.
+        /// The new one-way latency, in milliseconds.
         ms: Span,
     },
-    /// Makes the links between two groups of members slow: they hold messages back in bursts of this length.
+    /// Slows down the links between two groups of members: they hold messages back and deliver them in bursts.
     SlowLink {
-        /// Members of one side.
+        /// The members of the first group.
         a: Vec<u64>,
-        /// Members of the other side.
+        /// The members of the second group.
         b: Vec<u64>,
-        /// Length of a burst, milliseconds.
+        /// Time for which messages are held back, in milliseconds.
         ms: Span,
-        /// Which way is slow.
+        /// The directions in which the links are slow.
         #[serde(default, skip_serializing_if = "Direction::is_both")]
         direction: Direction,
     },
-    /// Loses this share of all messages.
+    /// Drops a fraction of all network messages.
     Loss {
-        /// 0 to below 1.
+        /// Fraction of the messages to drop, from 0 to 0.9.
         rate: f64,
     },
-    /// Lets single messages of raft between members be lost, doubled or late, so that they come out of order; and a call that one
-    /// member hands to another be lost or late.
+    /// Drops, duplicates or delays individual raft messages, which also reorders them. Also drops or delays calls that
+    /// one member forwards to another.
     Messages {
-        /// How many of them.
+        /// The fractions of messages to drop, duplicate and delay.
         fates: MessageFates,
     },
-    /// Makes a member's clock run fast, or slow below 0: its ticks, and how long its tokens live. Instead of what the plan
-    /// says for it.
+    /// Makes a member's clock run fast or slow, which affects its raft ticks and token lifetimes. Overrides the
+    /// member's `cluster.drift_ppm`.
     ClockDrift {
-        /// Member whose clock is wrong.
+        /// The member whose clock drifts.
         member: Members,
-        /// How much faster than true time it runs, millionths.
+        /// The drift in parts per million. A positive value makes the clock fast.
         ppm: i64,
     },
-    /// Puts a member's time of day forward, or back below 0; how fast it runs stays.
+    /// Sets a member's wall clock forward or back. The clock's rate does not change.
     ClockJump {
-        /// Member whose time of day is wrong.
+        /// The member whose wall clock jumps.
         member: Members,
-        /// How far from the true time, milliseconds.
+        /// Offset from the true time, in milliseconds. A negative value sets the clock back.
         ms: i64,
     },
-    /// Cuts a member's power after so many more operations of its disk, so that it fails inside a commit. `for_ms` later
-    /// the member boots again.
+    /// Cuts a member's power after a number of further disk operations, so that it can crash in the middle of a commit.
+    /// The member restarts `for_ms` later.
     PowerCut {
-        /// Member whose disk counts its operations.
+        /// The member that loses power.
         member: Members,
-        /// Reads, writes and syncs until then.
+        /// Number of reads, writes and syncs before the power is cut.
         operations: Span,
     },
-    /// Changes bytes on a member's disk. Its power is cut before, and `for_ms` later it boots from what is left; or it
-    /// goes on meanwhile.
+    /// Corrupts bytes on a member's disk (bit rot). Unless `running` is set, the member's power is cut first, and it
+    /// restarts from the damaged disk after `for_ms`.
     DiskRot {
-        /// Member whose disk rots.
+        /// The member whose disk is corrupted.
         member: Members,
-        /// How many bytes, all of them in blocks in use.
+        /// Number of bytes to corrupt. All of them are in allocated blocks.
         #[serde(default = "one", skip_serializing_if = "is_one")]
         bytes: u64,
-        /// Leaves its power on.
+        /// Whether the member keeps running while its disk is corrupted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         running: bool,
     },
-    /// Takes everything that a member's disk held. Its power is cut before, and `for_ms` later it boots with an empty disk, as the
-    /// member that it was: the others know it, and it is to find that out.
+    /// Erases a member's disk. The member's power is cut first, and after `for_ms` it restarts with an empty disk and
+    /// its old identity. Its peers still know it, and the member must detect that.
     DiskLoss {
-        /// Member whose data is gone.
+        /// The member whose disk is erased.
         member: Members,
     },
-    /// Lets operations of a member's disk fail with an input/output error. At its end, a member that stopped for it boots
-    /// again.
+    /// Makes a member's disk operations fail with an I/O error. When the fault ends, a member that stopped because of
+    /// it restarts.
     DiskError {
-        /// Member whose disk fails.
+        /// The member whose disk fails.
         member: Members,
-        /// Kind of operation that fails.
+        /// The kind of operation that fails.
         operation: DiskOperation,
-        /// How many of them; all until the end if not said.
+        /// Number of operations that fail. By default, all fail until the fault ends.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         next: Option<u64>,
     },
-    /// Leaves a member's disk so much room, bytes; a write that needs more fails. At its end there is room again, and a
-    /// member that stopped for it boots again.
+    /// Limits the free space on a member's disk, so that a write that needs more fails. When the fault ends, the limit
+    /// is lifted, and a member that stopped because of it restarts.
     DiskFull {
-        /// Member whose disk is full.
+        /// The member whose disk is full.
         member: Members,
-        /// Room left, bytes, in blocks of 4096.
+        /// Remaining free space in bytes. Space is allocated in blocks of 4096 bytes.
         room: Span,
     },
-    /// Lets a member's disk make nothing durable, as if it had stopped.
+    /// Stalls a member's disk, so that nothing becomes durable.
     DiskStall {
-        /// Member whose disk hangs.
+        /// The member whose disk stalls.
         member: Members,
     },
-    /// Makes every sync of a member's disk take so long.
+    /// Makes every sync on a member's disk slow.
     DiskSlow {
-        /// Member whose disk is slow.
+        /// The member whose disk is slow.
         member: Members,
-        /// Time for one sync, milliseconds.
+        /// Duration of one sync, in milliseconds.
         ms: Span,
     },
-    /// Undoes everything that other faults did, but rot.
+    /// Undoes all other faults, except disk corruption.
     Heal {},
 }
 
-/// Shares of the messages that do not simply arrive, each 0 to below 1.
+/// The fractions of messages that are dropped, duplicated or delayed. Each is from 0 to 0.9.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MessageFates {
-    /// Never arrive.
+    /// Fraction of messages that never arrive.
     #[serde(default)]
     pub lost: f64,
-    /// Of the others, arrive twice, the second time later.
+    /// Fraction of the remaining messages that arrive twice. The second copy is delayed.
     #[serde(default)]
     pub twice: f64,
-    /// Of the others, arrive later.
+    /// Fraction of the remaining messages that are delayed.
     #[serde(default)]
     pub late: f64,
-    /// How much later, milliseconds.
+    /// Length of the delay, in milliseconds.
     pub ms: Span,
 }
 
-/// An operation of a disk that can fail.
+/// A disk operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskOperation {
-    /// Writes.
+    /// A write.
     Write,
-    /// Syncs. What one was to make durable is then lost in part.
+    /// A sync. When it fails, part of the data that it should have made durable is lost.
     Sync,
 }
 
@@ -239,14 +242,14 @@ fn is_one(count: &u64) -> bool {
     *count == 1
 }
 
-/// Which way nothing passes.
+/// The directions of a link that a network fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
-    /// Neither way.
+    /// Both directions.
     #[default]
     Both,
-    /// From `a` to `b` nothing passes, from `b` to `a` everything does.
+    /// Only the direction from group `a` to group `b`.
     OneWay,
 }
 
@@ -268,7 +271,7 @@ impl<'de> Deserialize<'de> for Fault {
 }
 
 impl FaultKind {
-    /// Whether `for_ms` means anything for it.
+    /// Returns whether this kind of fault has a duration, so that `for_ms` applies to it.
     pub fn lasts(&self) -> bool {
         !matches!(
             self,

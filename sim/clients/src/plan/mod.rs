@@ -1,9 +1,9 @@
-//! A plan says everything about a run but its seed: cluster, set-up, what each client does, faults, windows, planted
-//! bug and what the run must have seen. A scenario file is a plan; so is what a fuzzer draws and what a shrinker
-//! leaves over. Build, plan and seed decide a run to the last byte.
+//! Plans. A plan describes everything about a run except its seed: the cluster, the set-up, the clients' steps, faults,
+//! delay windows, a planted bug and the minimum that the run must observe. Scenario files, the fuzzer and the minimiser
+//! all produce plans. The build, the plan and the seed determine a run completely.
 //!
-//! Parsing refuses unknown fields and names the line; [`Plan::check`] refuses values that no run could make sense of.
-//! Nothing here runs anything.
+//! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
+//! module does not run plans.
 
 mod check;
 mod cost;
@@ -30,57 +30,57 @@ use gatehouse_judge::record::{Retention, SignedRules, TokenRules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The version of the plan language that this build speaks.
+/// Version of the plan format that this build reads and writes.
 pub const VERSION: u32 = 1;
 
-/// One plan.
+/// A complete description of a run, except for its seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// [`VERSION`] of the writer.
+    /// Version of the plan format. Must equal [`VERSION`].
     pub version: u32,
-    /// Short name, as in file names: lower-case letters, digits, hyphens.
+    /// Short name of the plan, also used in file names. May contain lower-case letters, digits and hyphens.
     pub name: String,
-    /// Why this plan exists, for the reader of a report.
+    /// The plan's purpose, shown in reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// The seeds that `cargo test` and a plain `run` use; the first one must show every bug in `shows`.
+    /// Seeds that `cargo test` and `run` use by default. The first must expose every bug in `shows`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
-    /// A planted bug that belongs to the plan (a stored find).
+    /// A planted bug to switch on when the plan runs. Set in plans that were saved from a failing run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
-    /// The planted bugs that this plan was written to show.
+    /// The planted bugs that this plan was written to expose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shows: Vec<Shown>,
-    /// Virtual time after which the run counts as stuck, milliseconds.
+    /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
-    /// Steps of an implicit client that repeats each until it is done; they end before the clients start.
+    /// Set-up steps, which finish before the clients start. An implicit client retries each until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Step>,
-    /// How many members there are, and what they are told at start.
+    /// The number of members and their configuration.
     #[serde(default)]
     pub cluster: Cluster,
-    /// How long simple tokens live, and how many there may be.
+    /// TTL and limits of simple tokens.
     #[serde(default)]
     pub tokens: Tokens,
-    /// What lies between them.
+    /// Latency, loss and bandwidth of the network.
     #[serde(default)]
     pub network: Network,
-    /// Who proves at the end that the cluster works again.
+    /// The user with which the liveness check verifies, at the end of the run, that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Liveness>,
-    /// The least that the run must have seen.
+    /// The minimum that the run must observe in order to count.
     #[serde(default)]
     pub expect: Expect,
-    /// Who calls, all at the same time.
+    /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<Client>,
-    /// What strikes meanwhile.
+    /// The faults injected while the clients run.
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// The windows held open.
+    /// The delay windows in which the run adds delays.
     #[serde(default, rename = "window", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<Window>,
 }
@@ -97,51 +97,56 @@ fn is_default_limit(limit_ms: &u64) -> bool {
     *limit_ms == default_limit_ms()
 }
 
-/// The servers.
+/// The size and configuration of a plan's cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
-    /// How many, 1 to 7; they are numbered from 1.
+    /// Number of initial members, from 1 to 7. Members are numbered from 1.
     pub members: u64,
-    /// Machines more, numbered on, that belong to the cluster once they are added (`member-add`) and switched on (fault `join`).
+    /// Number of spare machines, numbered after the members. A spare joins once it is added (`member-add`) and started
+    /// (fault `join`).
     #[serde(skip_serializing_if = "is_zero")]
     pub spares: u64,
-    /// One raft tick, milliseconds.
+    /// Heartbeat interval (one raft tick), in milliseconds.
     pub heartbeat_ms: u64,
-    /// How long a follower waits for a leader, milliseconds; at least five heartbeats.
+    /// Election timeout, in milliseconds. Must be at least five heartbeats.
     pub election_ms: u64,
-    /// Duration of every sync of every disk, milliseconds; 0.5 to 4.5 if not given.
+    /// Duration of each sync on every disk, in milliseconds. The default is 0.5 to 4.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_ms: Option<Span>,
-    /// CPU time for each row that a member applies, compacts or defragments, microseconds. The seed picks one value for each member.
+    /// CPU time for each row that a member applies, compacts or defragments, in microseconds. The seed picks one value
+    /// per member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub row_us: Option<Span>,
-    /// How much faster (or slower, below 0) than true time each member's clock runs, millionths, in order of members;
-    /// those that are not named run true.
+    /// Clock drift of each member in parts per million, in member order. A positive value makes the clock fast. Members
+    /// that are not listed have no drift.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drift_ppm: Vec<i64>,
-    /// Which version of the server each member begins with, in order of members; those that are not named, and spares, have the newest.
+    /// Initial server version of each member, in member order. Spares and members that are not listed run the newest
+    /// version.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,
-    /// Applied entries after which a member truncates its log; one that needs what is gone gets a snapshot.
+    /// Number of applied entries after which a member truncates its log. A follower that needs truncated entries gets a
+    /// snapshot.
     #[serde(skip_serializing_if = "is_default_snapshot_count")]
     pub snapshot_count: u64,
-    /// Size at which a part of a snapshot ends, bytes.
+    /// Size at which a snapshot is split into parts, in bytes.
     #[serde(skip_serializing_if = "is_default_snapshot_part")]
     pub snapshot_part_bytes: usize,
-    /// How often whoever leads compares the states of all members, milliseconds; 0: never.
+    /// Interval of the corruption check, in which the leader compares the states of all members, in milliseconds. 0
+    /// disables the check.
     #[serde(skip_serializing_if = "is_zero")]
     pub compare_ms: u64,
-    /// Members that start compare their state with that of others before they serve.
+    /// Whether a starting member compares its state with that of its peers before it serves clients.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub compare_at_start: bool,
-    /// Everybody speaks TLS, and a client without a token is whom its certificate names.
+    /// Whether all connections use TLS. A client without a token is then authenticated by its certificate's CN.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
-    /// What can still be read of the past of keys, where the cluster compacts by itself.
+    /// The amount of key history that automatic compaction retains. `None` disables automatic compaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Logins give signed tokens instead of simple ones.
+    /// JWT settings. If set, logins return JWTs instead of simple tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signed_tokens: Option<SignedTokens>,
 }
@@ -184,13 +189,14 @@ impl Default for Cluster {
     }
 }
 
-/// A planted bug that a plan shows: its slug alone, or `{ bug = "…", by = ["client"] }`.
+/// A planted bug that a plan is expected to expose. Written as the bug's slug, or as `{ bug = "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ShownForm", into = "ShownForm")]
 pub struct Shown {
     /// Slug of the planted bug.
     pub bug: String,
-    /// Clients, one of whose calls the verdict must name first on the first pinned seed; empty: whoever's.
+    /// Names of clients. On the first pinned seed, the first call named in the verdict must belong to one of them. If
+    /// empty, any client is accepted.
     pub by: Vec<String>,
 }
 
@@ -234,15 +240,15 @@ impl From<Shown> for ShownForm {
     }
 }
 
-/// Simple tokens: the same on every member.
+/// TTL and limits of simple tokens. All members use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Tokens {
-    /// Lifetime after the last use, milliseconds of a member's own clock.
+    /// Token lifetime after its last use, in milliseconds on the member's own clock.
     pub ttl_ms: u64,
-    /// Most live tokens of one user.
+    /// Maximum number of live tokens per user.
     pub per_user_max: u64,
-    /// Most live tokens of all users.
+    /// Maximum number of live tokens of all users together.
     pub total_max: u64,
 }
 
@@ -262,15 +268,15 @@ impl Default for Tokens {
     }
 }
 
-/// What lies between the servers, and between them and the clients.
+/// The simulated network, both between members and between members and clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Network {
-    /// How long a message travels, milliseconds.
+    /// One-way latency of a message, in milliseconds.
     pub latency_ms: Span,
-    /// Share of messages lost, 0 to below 1. Inside a connection a loss is a delay, as with TCP.
+    /// Fraction of messages that are lost, from 0 to 0.5. Within a connection, a loss causes a delay, as with TCP.
     pub loss: f64,
-    /// Bandwidth from each member to each other one, kilobits a second; unlimited if not given.
+    /// Bandwidth from each member to each other member, in kbit/s. The default is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth_kbit: Option<u64>,
 }
@@ -285,15 +291,15 @@ impl Default for Network {
     }
 }
 
-/// Who logs in and writes on every member once the faults are healed.
+/// The user and key of the liveness check, which logs in and writes on every member after the faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Liveness {
-    /// The user; it must hold role `root`, because it also reads the members' hashes.
+    /// The user to log in as. Must have the role `root`, because the check also reads the members' hashes.
     pub user: String,
-    /// Id of its password at the end of the plan.
+    /// ID of the user's password at the end of the plan.
     pub password: String,
-    /// The key it writes.
+    /// The key that the check writes.
     #[serde(default = "default_liveness_key")]
     pub key: String,
 }
@@ -302,40 +308,41 @@ fn default_liveness_key() -> String {
     "liveness".to_owned()
 }
 
-/// One client: its steps run one after the other, so only a step with `in_flight` has several calls open.
+/// A client in a plan. Its steps run in order, so it has several calls in flight only in a step with `in_flight`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
-    /// Its name in histories and reports.
+    /// The client's name in histories and reports.
     pub name: String,
-    /// Whom its certificate names, where everybody speaks TLS; nobody if not said.
+    /// The CN of the client's certificate, if the cluster uses TLS. By default, the certificate names no user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// Where it sends its calls.
+    /// The member or members to which the client sends its calls.
     #[serde(default)]
     pub member: Members,
-    /// Repeats as etcd's documentation advises: reads and logins on another member when one is unavailable, everything
-    /// that was certainly not executed, and any call after a new login when its token was refused. Each repetition is
-    /// a call of its own in the history. Without it, a failed call is simply over.
+    /// Whether the client retries as etcd's documentation advises. It then retries reads and logins on another member
+    /// when one is unavailable, any call that was certainly not executed, and, after a new login, any call whose token
+    /// was rejected. Each retry is a separate call in the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
-    /// How many clients do the same, each with draws of its own; they are called `name-1`, `name-2` and so on. 1 if not
-    /// said. Only labels of other clients can be waited for then.
+    /// Number of identical clients to run, each with its own random stream. They are named `name-1`, `name-2` and so
+    /// on. The default is 1. The steps of a client with copies cannot have labels, but can wait for those of other
+    /// clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<u64>,
-    /// Calls, one after the other.
+    /// The client's steps, in order.
     pub steps: Vec<Step>,
 }
 
 impl Cluster {
-    /// All machines, spares included.
+    /// Returns the number of machines, including spares.
     pub fn machines(&self) -> u64 {
         self.members.saturating_add(self.spares)
     }
 }
 
 impl Plan {
-    /// Steps of all clients, repetitions and copies counted.
+    /// Returns the number of calls that all clients make, counting repetitions and copies but not retries.
     pub fn calls(&self) -> u64 {
         self.clients
             .iter()
@@ -343,13 +350,13 @@ impl Plan {
             .fold(0, u64::saturating_add)
     }
 
-    /// What the judge must know about signed tokens, if there are any.
+    /// Returns the JWT settings that the checker needs, or `None` if the plan uses simple tokens.
     pub fn signed_rules(&self) -> Option<SignedRules> {
         let signed = self.cluster.signed_tokens.as_ref();
         signed.map(SignedTokens::rules)
     }
 
-    /// What the judge must know about tokens.
+    /// Returns the simple-token settings that the checker needs, including the largest clock drift in the plan.
     pub fn token_rules(&self) -> TokenRules {
         let turned = self.faults.iter().filter_map(|fault| match &fault.kind {
             FaultKind::ClockDrift { ppm, .. } => Some(ppm),
@@ -366,14 +373,14 @@ impl Plan {
 }
 
 impl Client {
-    /// Steps of all its copies, repetitions counted.
+    /// Returns the number of calls that all copies of the client make, counting repetitions.
     fn calls(&self) -> u64 {
         let once = self.steps.iter().map(Step::calls);
         let once = once.fold(0, u64::saturating_add);
         once.saturating_mul(self.copies.unwrap_or(1))
     }
 
-    /// The names under which it runs: its own, or one for each copy.
+    /// Returns the names under which the client runs: its own name, or one name per copy.
     pub fn names(&self) -> Vec<String> {
         match self.copies {
             None => vec![self.name.clone()],
@@ -383,7 +390,7 @@ impl Client {
         }
     }
 
-    /// Whether `name` is one of its names.
+    /// Returns whether the client, or one of its copies, runs under `name`.
     pub fn is_called(&self, name: &str) -> bool {
         match self.copies {
             None => self.name == name,
@@ -396,18 +403,19 @@ impl Client {
     }
 }
 
-/// One member or several: `2`, `[1, 3]` (taken in turn), `"any"`, `"leader"`, `"follower"` or `"last-follower"`.
+/// Selects the member that a call or fault targets: `2`, `[1, 3]` (round-robin), `"any"`, `"leader"`, `"follower"` or
+/// `"last-follower"`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     untagged,
     expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\" or \"last-follower\""
 )]
 pub enum Members {
-    /// This one.
+    /// The member with this number.
     One(u64),
-    /// These, in turn.
+    /// The listed members, round-robin.
     Rotate(Vec<u64>),
-    /// Whichever fits at that moment.
+    /// A member chosen by its role at the time of the call or fault.
     Named(MemberName),
 }
 
@@ -417,33 +425,33 @@ impl Default for Members {
     }
 }
 
-/// A member by what it is at that moment.
+/// Selects a member by its role at the time of a call or fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberName {
-    /// Any, drawn anew each time.
+    /// Any member, chosen at random each time.
     Any,
-    /// The last one that became leader.
+    /// The member that most recently became leader.
     Leader,
-    /// Any but the leader, drawn anew each time.
+    /// Any member except the leader, chosen at random each time.
     Follower,
-    /// The one with the highest number that is not the leader: so a fault and a client can mean the same member.
+    /// The highest-numbered member that is not the leader. This lets a fault and a client target the same follower.
     LastFollower,
 }
 
-/// A window that the run holds open: a stretch of virtual time between two steps of the server. Like the faults, it
-/// ends when the clients are done.
+/// A delay in virtual time that the run adds at a named point between two steps of the server. Like faults, the delays
+/// stop when the clients have finished.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
-    /// Its name, as `gatehouse::window::Window::name` gives it.
+    /// Name of the delay window, as returned by `gatehouse::window::Window::name`.
     pub name: String,
-    /// On this member only.
+    /// The only member on which to add the delay. The default is all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
-    /// For how long, milliseconds.
+    /// Length of the delay, in milliseconds.
     pub ms: Span,
-    /// Share of passages that are held, 0 to 1.
+    /// Probability that a pass through the window is delayed, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
     pub chance: f64,
 }
@@ -460,28 +468,29 @@ fn is_always(chance: &f64) -> bool {
     *chance >= 1.0
 }
 
-/// The least that the run must have seen; a run that saw less proves nothing and is `undecided`. `max_gap_ms` alone
-/// is an expectation of the scenario itself, which `--general` takes out.
+/// The minimum that a run must observe. A run that observes less proves nothing, and its verdict is `undecided`.
+///
+/// `max_gap_ms` is different: it is an expectation of the scenario itself, which `--general` disables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expect {
-    /// Logins that gave a token.
+    /// Minimum number of successful logins.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_ok: u64,
-    /// Logins that were refused as wrong.
+    /// Minimum number of logins rejected for wrong credentials.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_refused: u64,
-    /// Key-value calls that were allowed.
+    /// Minimum number of key-value calls that were allowed.
     #[serde(skip_serializing_if = "is_zero")]
     pub allowed: u64,
-    /// Calls that were refused for lack of a right.
+    /// Minimum number of calls rejected for lack of permission.
     #[serde(skip_serializing_if = "is_zero")]
     pub denied: u64,
-    /// Passages of named windows, and marks of the history, by name.
+    /// Minimum number of times that each named delay window or coverage point is reached.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
-    /// Longest time that a client with `retry` may wait between two successful calls, milliseconds. Counted from the
-    /// start of the first call after a success to its eventual success, so that a client's own pauses do not count.
+    /// Maximum time that a client with `retry` may wait for a successful call, in milliseconds. Measured from the start
+    /// of the first call after a success until the next success, so that the client's own pauses do not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }
@@ -494,13 +503,13 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// A number to be drawn: `[low, high]`, both included, or one number.
+/// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "SpanForm", into = "SpanForm")]
 pub struct Span {
-    /// Lowest number that can be drawn.
+    /// Lowest possible value.
     pub low: u64,
-    /// Highest number that can be drawn.
+    /// Highest possible value.
     pub high: u64,
 }
 

@@ -1,18 +1,19 @@
-//! Which of the known names somebody may have meant who typed one that does not exist.
+//! Suggests the closest known name for a mistyped scenario or planted bug.
 
 use gatehouse::planted::Bug;
 
-/// The name that needs the fewest changes; the first of several, none only if there are no names.
+/// Returns the name with the smallest edit distance from `typed`, or the first of several such names. Returns `None`
+/// only if `names` is empty.
 pub(crate) fn nearest<'n>(
     typed: &str,
     names: impl IntoIterator<Item = &'n str>,
 ) -> Option<&'n str> {
-    // Names are short; of a long text its beginning will do.
+    // Names are short, so the beginning of a long input is enough.
     let typed: Vec<char> = typed.chars().take(64).collect();
     names.into_iter().min_by_key(|name| distance(&typed, name))
 }
 
-/// Every name that [`Bug::named`] knows: each bug's, and behind it those of its switches.
+/// Returns every name that [`Bug::named`] accepts: each bug's slug, followed by the slugs of its variants.
 pub fn bug_names() -> Vec<&'static str> {
     let mut names = Vec::new();
     for slug in Bug::ALL.map(Bug::slug) {
@@ -27,7 +28,7 @@ pub fn bug_names() -> Vec<&'static str> {
     names
 }
 
-/// What to say of a planted bug that does not exist.
+/// Returns the error message for an unknown planted bug, with a suggestion.
 pub fn no_such_bug(typed: &str) -> String {
     let near = nearest(typed, bug_names()).unwrap_or_default();
     format!(
@@ -36,7 +37,7 @@ pub fn no_such_bug(typed: &str) -> String {
     )
 }
 
-/// Characters to insert, to remove or to replace (Levenshtein).
+/// Returns the Levenshtein distance: the number of characters to insert, remove or replace.
 fn distance(one: &[char], other: &str) -> usize {
     let mut row: Vec<usize> = (0..=one.len()).collect();
     for (number, theirs) in other.chars().enumerate() {

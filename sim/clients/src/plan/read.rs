@@ -1,62 +1,62 @@
-//! Reads a plan from a file, with errors that name file, line, column and field.
+//! Reads a plan from a file. Errors name the file, line, column and field.
 
 use super::{Plan, PlanError};
 use gatehouse_judge::input_file;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-/// Largest plan file, bytes; far above any plan that [`Plan::check`] accepts.
+/// Maximum size of a plan file, in bytes. It is far above the size of any plan that [`Plan::check`] accepts.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// Why a file gave no plan.
+/// An error from reading a plan file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The file cannot be read.
     #[error("{path}: {cause}")]
     Io {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         cause: std::io::Error,
     },
-    /// The file is larger than any plan.
+    /// The file exceeds the size limit for plans.
     #[error("{path}: {bytes} bytes are too many for a plan, the limit is {FILE_BYTES_MAX}")]
     TooLarge {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Its size.
+        /// Size of the file, in bytes.
         bytes: u64,
     },
-    /// The file is not a plan; the cause names line, column and field.
+    /// The file cannot be parsed as a plan. The cause names the line, column and field.
     #[error("{path}: {cause}")]
     Toml {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What is wrong there.
+        /// The parse error.
         cause: Box<toml::de::Error>,
     },
-    /// The file is a plan that no run can make sense of.
+    /// The file parses, but the plan fails validation.
     #[error("{path}: {cause}")]
     Plan {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// The first field that is wrong.
+        /// The first invalid field.
         cause: PlanError,
     },
 }
 
-/// Reads and checks the plan in the file at `path`.
+/// Reads and validates the plan in the file at `path`.
 ///
 /// # Errors
-/// One variant for each reason why there is no plan.
+/// Returns an error if the file cannot be read, is too large, does not parse, or holds an invalid plan.
 pub fn read(path: &Path) -> Result<Plan, ReadError> {
     plan(path, &text_of(path)?)
 }
 
-/// What the file at `path` says.
+/// Reads the file at `path` as text.
 ///
 /// # Errors
-/// [`ReadError::Io`], [`ReadError::TooLarge`].
+/// Returns [`ReadError::Io`] if reading fails, or [`ReadError::TooLarge`] if the file exceeds the size limit.
 pub(super) fn text_of(path: &Path) -> Result<String, ReadError> {
     let io = |cause| ReadError::Io {
         path: path.to_owned(),
@@ -70,7 +70,7 @@ pub(super) fn text_of(path: &Path) -> Result<String, ReadError> {
             bytes,
         });
     }
-    // The size says nothing of what is no file, as /dev/stdin may be, so it is limited again here.
+    // The metadata gives no useful size for a pipe such as `/dev/stdin`, so the limit is also enforced while reading.
     let mut text = String::new();
     let read = file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text);
     let bytes = read.map_err(io)? as u64;
@@ -83,10 +83,10 @@ pub(super) fn text_of(path: &Path) -> Result<String, ReadError> {
     Ok(text)
 }
 
-/// The plan that `text` is, which came from `path`.
+/// Parses and validates `text` as a plan. `path` is used only in errors.
 ///
 /// # Errors
-/// [`ReadError::Toml`], [`ReadError::Plan`].
+/// Returns [`ReadError::Toml`] if `text` does not parse, or [`ReadError::Plan`] if the plan is invalid.
 pub(super) fn plan(path: &Path, text: &str) -> Result<Plan, ReadError> {
     let plan: Plan = toml::from_str(text).map_err(|cause| ReadError::Toml {
         path: path.to_owned(),

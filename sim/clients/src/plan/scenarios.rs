@@ -1,4 +1,4 @@
-//! Finds scenarios: those in files that are named, or all in `scenarios/`, or, where there are none, those that are part of the
+//! Finds scenarios: in named files, in the `scenarios/` directory or, if that has none, among those built into the
 //! program.
 
 use super::nearest::nearest;
@@ -7,63 +7,64 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-// `BUILT_IN`: name and text of each scenario, and `BUILT_IN_FOUND`: the same of real finds. See the build script.
+// Defines `BUILT_IN` and `BUILT_IN_FOUND`: the name and text of each scenario, and of each plan that found a real bug.
+// See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
-/// A plan and where it came from.
+/// A scenario's plan and its source.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// Its file; the bare name of one that is part of the program.
+    /// Path of the scenario's file, or only the name for a built-in scenario.
     pub file: PathBuf,
-    /// The plan.
+    /// The scenario's plan.
     pub plan: Arc<Plan>,
 }
 
-/// Why there are no scenarios to run.
+/// An error from finding or loading scenarios.
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
-    /// A file gave no plan.
+    /// A scenario file could not be loaded.
     #[error(transparent)]
     Read(#[from] ReadError),
     /// The directory cannot be listed.
     #[error("{}: {cause}", path.display())]
     Directory {
-        /// Directory where scenarios were looked for.
+        /// The directory that was searched.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         cause: io::Error,
     },
-    /// The directory holds no scenario.
+    /// The directory contains no scenario files.
     #[error("{}: no *.toml in it", path.display())]
     Empty {
-        /// Directory where scenarios were looked for.
+        /// The directory that was searched.
         path: PathBuf,
     },
-    /// No scenario has this name.
+    /// No scenario has the requested name.
     #[error(
         "there is no scenario \"{name}\"; did you mean \"{near}\"? The files in {} are the scenarios",
         directory.display()
     )]
     Unknown {
-        /// Name that was asked for.
+        /// The requested name.
         name: String,
-        /// The nearest name that exists.
+        /// The most similar existing name.
         near: String,
-        /// Where they all are.
+        /// The directory that holds the scenarios.
         directory: PathBuf,
     },
-    /// No file is where a plan was said to be.
+    /// The requested plan file does not exist.
     #[error("{cause}; did you mean {}?", near.display())]
     Missing {
-        /// What was said to be read.
+        /// The error from opening the file.
         cause: ReadError,
-        /// The scenario whose file has the nearest name.
+        /// The file of the scenario with the most similar name.
         near: PathBuf,
     },
 }
 
-/// The directory with the scenarios: `scenarios` here, or, when run from elsewhere, that of the source tree which this
-/// program was built from, unless it has them itself.
+/// Returns the scenario directory. This is `scenarios` in the working directory if that exists or if the program has
+/// built-in scenarios. Otherwise it is the directory in the source tree from which the program was built.
 pub fn directory() -> PathBuf {
     let here = PathBuf::from("scenarios");
     if here.is_dir() || !BUILT_IN.is_empty() {
@@ -74,18 +75,19 @@ pub fn directory() -> PathBuf {
     root.join("scenarios")
 }
 
-/// Every scenario in the directory, by file name; those of the program where there are none.
+/// Returns all scenarios in the scenario directory, sorted by file name, or the built-in ones if the directory has
+/// none.
 ///
 /// # Errors
-/// The directory, or the first file that gave no plan.
+/// Returns an error if a file cannot be loaded, or if there are no scenarios at all.
 pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
     within(directory(), BUILT_IN)
 }
 
-/// The plans of real finds, by file name.
+/// Returns the plans that found real bugs, from `scenarios/found`, sorted by file name.
 ///
 /// # Errors
-/// As [`all`].
+/// Fails in the same cases as [`all`].
 pub fn found() -> Result<Vec<Scenario>, ScenarioError> {
     within(directory().join("found"), BUILT_IN_FOUND)
 }
@@ -106,10 +108,10 @@ fn part_of_program((name, text): &(&str, &str)) -> Result<Scenario, ScenarioErro
     Ok(Scenario { file, plan })
 }
 
-/// Name and text of every scenario, as its author wrote it: of those of the program, if it has them.
+/// Returns the name and source text of every scenario. Prefers the built-in scenarios, if the program has any.
 ///
 /// # Errors
-/// As [`all`].
+/// Fails in the same cases as [`all`].
 pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
     if !BUILT_IN.is_empty() {
         let owned = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
@@ -119,13 +121,13 @@ pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
     all()?.into_iter().map(text).collect()
 }
 
-/// The text of the scenario or real find of this name, if there is one.
+/// Returns the source text of the scenario called `name`, also looking in `scenarios/found`.
 pub fn text_of(name: &str) -> Option<String> {
     let is_own = |(own, _): &&(&str, &str)| *own == name;
     if let Some((_, text)) = BUILT_IN.iter().chain(BUILT_IN_FOUND).find(is_own) {
         return Some((*text).to_owned());
     }
-    // The name comes from a history, and may be anything.
+    // The name comes from a history file, so it is untrusted and must not be able to form a path.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if !name.chars().all(is_plain) {
         return None;
@@ -138,7 +140,7 @@ pub fn text_of(name: &str) -> Option<String> {
     texts.flatten().next()
 }
 
-/// The scenario files in the directory `path`, by name.
+/// Returns the scenario files in the directory `path`, sorted by name.
 fn listed(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {
         path: path.to_owned(),
@@ -158,10 +160,10 @@ fn listed(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     Ok(files)
 }
 
-/// The plans in these files, in this order. A scenario's name will do where no such file is.
+/// Loads the plans in `files`, in order. An entry that is not an existing file may be the name of a scenario.
 ///
 /// # Errors
-/// The first file that gave no plan.
+/// Returns the error for the first file that cannot be loaded.
 pub fn from_files(files: &[PathBuf]) -> Result<Vec<Scenario>, ScenarioError> {
     files.iter().map(|file| from_file(file)).collect()
 }
@@ -178,7 +180,7 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
     };
     let is_missing =
         matches!(&cause, ReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
-    // A directory may have a scenario's name by chance.
+    // A directory may happen to have the same name as a scenario.
     if !is_missing && !file.is_dir() {
         return Err(cause.into());
     }
@@ -192,7 +194,7 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
     if !is_missing {
         return Err(cause.into());
     }
-    // What is wrong with other scenarios does not explain why this one is missing.
+    // Ignore errors in other scenarios, because they do not explain why this file is missing.
     let known = all().unwrap_or_default();
     let typed = file.file_stem().and_then(|stem| stem.to_str());
     let names = known.iter().map(|known| known.plan.name.as_str());
@@ -209,10 +211,10 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
     }
 }
 
-/// The scenario of this name.
+/// Returns the scenario called `name`.
 ///
 /// # Errors
-/// As [`all`], or that there is none, with the nearest name that exists.
+/// Fails in the same cases as [`all`], or if no scenario has this name. That error suggests the most similar name.
 pub fn named(name: &str) -> Result<Scenario, ScenarioError> {
     let scenarios = all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.as_str());

@@ -1,23 +1,23 @@
-//! Clusters whose logins give signed tokens (JWT), and tokens that somebody outside of the cluster signs.
+//! Plan settings for clusters that use JWTs, and for JWTs that are signed outside the cluster.
 
 use gatehouse_judge::record::SignedRules;
 use serde::{Deserialize, Serialize};
 
-/// Every method that a member can be started with.
+/// All signing methods that a member supports.
 pub(super) const METHODS: [&str; 12] = [
     "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256",
     "ES384", "EdDSA",
 ];
 
-/// Logins give signed tokens. The keys belong to the build, so that a seed stays one run.
+/// Settings of a cluster whose logins return JWTs. The keys are built in, so that a seed always produces the same run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SignedTokens {
-    /// How they are signed, as `--auth-token` calls it.
+    /// The signing method, as named in `--auth-token`.
     pub method: String,
-    /// How long one lives from its login on, seconds of the signing member's time of day.
+    /// Token lifetime from the login, in seconds on the signing member's wall clock.
     pub ttl_s: u64,
-    /// Members that have the public key alone.
+    /// Members that have only the public key, and so can verify tokens but not issue them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
 }
@@ -33,7 +33,7 @@ impl Default for SignedTokens {
 }
 
 impl SignedTokens {
-    /// What the judge must know.
+    /// Returns the JWT settings that the checker needs.
     pub(super) fn rules(&self) -> SignedRules {
         SignedRules {
             ttl_s: self.ttl_s,
@@ -41,24 +41,25 @@ impl SignedTokens {
         }
     }
 
-    /// Whether who verifies could sign as well.
+    /// Returns whether the method uses one shared key, so that every member that verifies can also sign.
     pub(super) fn has_one_key(&self) -> bool {
         self.method.starts_with("HS")
     }
 }
 
-/// A token that somebody signs who has the private key and no password: with the auth revision that an `auth-status` told.
+/// A JWT that is signed outside the cluster with the private key, without a login. It carries the auth revision that an
+/// `auth-status` step returned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Issue {
-    /// Whom it names.
+    /// The user that the token names.
     pub user: String,
-    /// How long it lives, seconds; 0 for one that is over.
+    /// Token lifetime, in seconds. 0 gives a token that has already expired.
     pub ttl_s: u64,
-    /// What is added to the auth revision.
+    /// Offset added to the auth revision in the token.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision_off: i64,
-    /// Signs with a key that no member trusts.
+    /// Whether to sign with a key that no member trusts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }

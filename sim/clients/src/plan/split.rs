@@ -1,10 +1,11 @@
-//! Reads a table whose fields belong to two types. serde's `flatten` cannot refuse unknown fields, and a plan that is
-//! misspelt must not run as something else.
+//! Deserialises one table into two types. serde's `flatten` cannot reject unknown fields, and a plan with a misspelt
+//! field must not run with a different meaning.
 
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
 use std::marker::PhantomData;
 
-/// Reads the fields named in `own` as `Own` and all others as `Rest`; both refuse what they do not know.
+/// Deserialises the fields named in `own` as `Own`, and all other fields as `Rest`. Both types must reject unknown
+/// fields.
 pub(super) fn split<'de, D, Own, Rest>(
     deserializer: D,
     own: &'static [&'static str],
@@ -20,7 +21,8 @@ where
     })
 }
 
-/// Does the whole work inside the visit, because only an error that comes from there gets the table's line.
+/// The visitor behind `split`. It does all the work inside `visit_map`, because only errors raised there get the
+/// table's line number.
 struct Split<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,

@@ -1,4 +1,4 @@
-//! One step of a client: an operation, when it runs, where it goes and whose token goes with it.
+//! A step of a client: an operation, with its timing, target member and token.
 
 use super::split::split;
 use super::{Issue, Members, Span};
@@ -7,77 +7,80 @@ use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{Op, Outcome};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// How long a call may take from its client's view when the step does not say, milliseconds.
+/// Default client-side timeout of a call, in milliseconds.
 pub const TIMEOUT_MS: u64 = 2_000;
 
-/// The session of a client that logs in once.
+/// Name of the session used by steps that do not set `session`.
 pub const DEFAULT_SESSION: &str = "default";
 
-/// One step.
+/// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Step {
-    /// What it asks.
+    /// The operation to send.
     #[serde(flatten)]
     pub op: Op,
-    /// When it runs, where it goes and whose token goes with it.
+    /// The step's timing, target member, token and other options.
     #[serde(flatten)]
     pub when: When,
 }
 
-/// When a step runs, where it goes and whose token goes with it.
+/// The options of a step: its timing, target member, token and expected outcome.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct When {
-    /// Pause before the call, milliseconds; after the wait, if there is one.
+    /// Pause before the call, in milliseconds. It starts after any wait for a label.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_ms: Option<Span>,
-    /// A name under which other steps and faults wait for this one.
+    /// A name by which other steps and faults can wait for this step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Waits until the step of this label has returned.
+    /// Label of a step that must have returned before this step runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// Waits until the step of this label has been sent.
+    /// Label of a step that must have been sent before this step runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_start: Option<String>,
-    /// Where it goes, instead of the client's choice.
+    /// The member to send this step to. Overrides the client's `member`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<Members>,
-    /// A login stores its token in this session of the client; any other step presents the session's token.
+    /// Name of the client's session to use. A login stores its token in the session, and any other step sends the
+    /// session's token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
-    /// Presents no token.
+    /// Whether to send the call without a token.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub anonymous: bool,
-    /// Presents the token that the login of this label gave, whoever logged in; waits for that login. If it gave
-    /// none, the step is left out.
+    /// Label of a login, by any client, whose token this step sends. The step waits for that login, and is skipped if
+    /// the login returned no token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub use_token_of: Option<String>,
-    /// How often the step runs, each time with new draws; 1 if not said.
+    /// Number of times that the step runs, each time with new random choices. The default is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeat: Option<u64>,
-    /// How long the whole call may take, milliseconds; [`TIMEOUT_MS`] if not said.
+    /// Timeout of the whole call, in milliseconds. The default is [`TIMEOUT_MS`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// The scenario's own expectation; an unknown outcome meets any.
+    /// The outcome that the scenario expects. An unknown outcome satisfies any expectation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<Expected>,
-    /// For an `auth-status`: somebody outside of the cluster signs a token with the auth revision that it tells. It is used
+    /// For an `auth-status` step: a JWT to sign outside the cluster with the returned auth revision. The token is used
     /// as if the step were a login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub issue: Option<Issue>,
-    /// Sends this many calls at once over one connection, and keep-alives over one stream. Calls about leases take consecutive ids.
+    /// Number of copies of the call to send concurrently over one connection. Keep-alives share one stream, and lease
+    /// calls use consecutive lease IDs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<u64>,
-    /// For a watch: starts after the last event or progress notification of the client's previous watch, as etcd's clients do.
+    /// Whether a watch starts after the last event or progress notification of the client's previous watch, as etcd's
+    /// clients do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resume: bool,
-    /// Sends the call through the JSON gateway.
+    /// Whether to send the call through the JSON gateway.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub json: bool,
 }
 
-/// Names of the fields of [`When`]; a test keeps the two in step.
+/// Field names of [`When`]. A test checks that the list is complete.
 const WHEN_FIELDS: [&str; 15] = [
     "after_ms",
     "label",
@@ -96,24 +99,24 @@ const WHEN_FIELDS: [&str; 15] = [
     "json",
 ];
 
-/// What a scenario expects of a step.
+/// The outcome that a scenario expects of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expected {
-    /// It is done.
+    /// The call succeeds.
     Ok,
-    /// It is refused, for whatever reason.
+    /// The call is rejected, for any reason.
     Refused,
-    /// It is refused for lack of a right.
+    /// The call is rejected for lack of permission.
     Denied,
-    /// Its token is refused as invalid.
+    /// The call is rejected because its token is invalid.
     InvalidToken,
-    /// The cluster could not, now.
+    /// The call is rejected with `Unavailable`.
     Unavailable,
 }
 
 impl Expected {
-    /// As plans write it.
+    /// Returns the name used in plan files.
     pub fn name(self) -> &'static str {
         match self {
             Expected::Ok => "ok",
@@ -124,8 +127,8 @@ impl Expected {
         }
     }
 
-    /// Whether `outcome` is what was expected. An unknown one may be anything, and so may the answer of a member that was not
-    /// asked, because it could not be reached.
+    /// Returns whether `outcome` satisfies this expectation. An unknown outcome satisfies any expectation, and so does
+    /// a call that was never sent because the member was unreachable.
     pub fn met_by(self, outcome: &Outcome) -> bool {
         let (code, message) = match outcome {
             Outcome::Unknown { .. } => return true,
@@ -152,7 +155,7 @@ impl<'de> Deserialize<'de> for Step {
 }
 
 impl Step {
-    /// A step that only says what is asked.
+    /// Creates a step for `op` with default options.
     pub fn plain(op: Op) -> Step {
         Step {
             op,
@@ -160,18 +163,18 @@ impl Step {
         }
     }
 
-    /// How often it runs.
+    /// Returns the number of times that the step runs.
     pub fn times(&self) -> u64 {
         self.when.repeat.unwrap_or(1)
     }
 
-    /// Number of calls that it makes, without retries.
+    /// Returns the number of calls that the step makes, not counting retries.
     pub(super) fn calls(&self) -> u64 {
         self.times()
             .saturating_mul(self.when.in_flight.unwrap_or(1))
     }
 
-    /// Whether its call can be sent several times at once ([`When::in_flight`]).
+    /// Returns whether several copies of the step's call can be in flight at once ([`When::in_flight`]).
     pub(crate) fn can_pipeline(&self) -> bool {
         self.op.is_data()
             || matches!(
@@ -180,7 +183,7 @@ impl Step {
             )
     }
 
-    /// Whether its call can be sent as JSON ([`When::json`]).
+    /// Returns whether the step's call can be sent through the JSON gateway ([`When::json`]).
     pub(crate) fn has_json_form(&self) -> bool {
         matches!(
             self.op,
@@ -194,17 +197,17 @@ impl Step {
         )
     }
 
-    /// Whether others can present the token that it gives.
+    /// Returns whether the step produces a token that other steps can use.
     pub(super) fn gives_token(&self) -> bool {
         matches!(self.op, Op::Login { .. }) || self.when.issue.is_some()
     }
 
-    /// The labels it waits for.
+    /// Returns the labels that the step waits for.
     pub fn awaited(&self) -> impl Iterator<Item = &str> {
         self.waits().map(|(_, label)| label)
     }
 
-    /// The labels it waits for, each with the field that names it.
+    /// Returns the labels that the step waits for, each with the name of the field that holds it.
     pub fn waits(&self) -> impl Iterator<Item = (&'static str, &str)> {
         [
             ("wait_for", &self.when.wait_for),
@@ -286,7 +289,7 @@ mod tests {
             toml::from_str::<Step>("do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"")
                 .unwrap_err();
         assert!(error.message().contains("wait_fro"), "{error}");
-        // Operations without fields of their own refuse it too.
+        // Operations that have no fields of their own also reject unknown fields.
         for name in [
             "auth-enable",
             "auth-disable",

@@ -1,13 +1,13 @@
-//! Writes a plan as people write them: a step, a fault or a window to a line.
+//! Formats a plan as TOML in the style of the scenario files, with one step per line.
 
 use super::Plan;
 use std::fmt::Write as _;
 use toml::Value;
 
-/// What a reader wants to know first.
+/// Fields that are written first, because they identify the plan.
 const FIRST: [&str; 4] = ["version", "name", "why", "seeds"];
 
-/// The text of a plan, which [`super::read`] reads as the same plan.
+/// Formats `plan` as TOML. [`super::read`] parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
     let mut table = toml::Table::try_from(plan).expect("a plan has no values that TOML lacks");
     let mut take = |name: &str| match table.remove(name) {
@@ -22,7 +22,7 @@ pub fn text(plan: &Plan) -> String {
             line(&mut text, name, &value);
         }
     }
-    // What stands in no section of its own comes before all that do, or it would belong to one of them.
+    // Top-level fields must come before all sections, or TOML would assign them to a section.
     let (sections, plain): (Vec<_>, Vec<_>) =
         table.into_iter().partition(|(_, value)| value.is_table());
     for (name, value) in &plain {
@@ -45,7 +45,7 @@ pub fn text(plan: &Plan) -> String {
 
 fn section_of(text: &mut String, heading: &str, section: &Value) {
     let fields = section.as_table().into_iter().flatten();
-    // Nothing has to be said of what is as always.
+    // Omit a section that has only default values.
     if section.as_table().is_none_or(toml::Table::is_empty) {
         return;
     }
@@ -58,7 +58,8 @@ fn section_of(text: &mut String, heading: &str, section: &Value) {
     }
 }
 
-/// A list with an element to a line; nothing where there is none, unless it must be said.
+/// Writes a list with one element per line. An empty `setup` is omitted, but an empty `steps` is written, because that
+/// field is required.
 fn list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;
@@ -70,7 +71,7 @@ fn list(text: &mut String, name: &str, all: &[Value]) {
     let _ = writeln!(text, "]");
 }
 
-/// A step with what it does before all that qualifies it.
+/// Formats a step as an inline table, with the `do` field first.
 fn step(step: &Value) -> String {
     let Some(fields) = step.as_table() else {
         return step.to_string();

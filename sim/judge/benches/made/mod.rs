@@ -1,22 +1,22 @@
-//! Histories of any size, made from a seed: clients of a key-value store whose calls take time, and take effect at one moment
-//! of it.
+//! Generates key-value histories of any size from a seed. Each call lasts for some time and takes effect at one point
+//! within it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// How large a history is, and what is in it.
+/// Size and contents of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Size {
     pub(crate) clients: u64,
     pub(crate) calls: u64,
     pub(crate) keys: u64,
-    /// Answers lost, of a hundred.
+    /// Percentage of responses that are lost.
     pub(crate) lost: u64,
-    /// Whether a get late in the history is told of a value that was there before.
+    /// Whether one get near the end returns a wrong value, derived from the key's previous value.
     pub(crate) is_wrong: bool,
 }
 
-/// A stream of numbers that its seed decides (xorshift).
+/// Seeded xorshift random number generator.
 struct Numbers(u64);
 
 impl Numbers {
@@ -28,27 +28,27 @@ impl Numbers {
     }
 }
 
-/// A call under way.
+/// A call in progress.
 struct Call {
     function: &'static str,
     key: u64,
     value: String,
 }
 
-/// What a client does next.
+/// Next step of a client.
 enum Next {
     Invoke,
     TakeEffect(Call),
     Return(Call),
 }
 
-/// The history as EDN, one event a line.
+/// Generates a history as EDN, one event per line.
 pub(crate) fn history(seed: u64, size: Size) -> String {
     let mut numbers = Numbers(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();
     let (mut store, mut before): (BTreeMap<u64, String>, BTreeMap<u64, String>) =
         Default::default();
-    // What is next, by time and client. A client whose answer is lost goes on under another name.
+    // Pending steps by time and client. A client that loses a response continues under a new id.
     let mut next: BTreeMap<(u64, u64), Next> = BTreeMap::new();
     for client in 0..size.clients {
         next.insert((numbers.below(100), client), Next::Invoke);

@@ -1,11 +1,11 @@
-//! What a measuring program holds in memory.
+//! Memory measurement for the benchmarks.
 
 use std::error::Error;
 
-/// The most memory that this process has held so far, kibibytes, as Linux counts it.
+/// Returns the peak resident memory of this process in KiB (Linux's `VmHWM`).
 ///
 /// # Errors
-/// The system does not say.
+/// Returns an error if `/proc/self/status` cannot be read or has no valid `VmHWM` line.
 pub(crate) fn peak_kib() -> Result<u64, Box<dyn Error>> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -1,7 +1,8 @@
-// Checks histories with porcupine, and says how long each took: the half of benches/beside_porcupine.rs that runs in Go.
+// The Go half of benches/beside_porcupine.rs: checks histories with porcupine and prints how long each check took.
 //
-// Arguments are how often to check each history, and the files: logs of Jepsen's with one register, and key-value
-// histories with one event a line. Each file gives a line: name, verdict, and the shortest time in nanoseconds.
+// The arguments are the number of runs per history, followed by the files. A file is either a Jepsen log for a single
+// register or a key-value history with one event per line. The output has one line per file: its name, the verdict, and
+// the shortest time in nanoseconds.
 package main
 
 import (
@@ -15,7 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// What a client asks for and is told, of either object.
+// input and output are the request and the response of an operation, for both the register and the key-value model.
 type input struct {
 	key, function, value, expected string
 }
@@ -81,7 +82,7 @@ var (
 	mapLine = regexp.MustCompile(`^\{:process (\d+), :type :(\w+), :f :(\w+), :key "(.*)", :value (?:nil|"(.*)")\}$`)
 )
 
-// Reads a file. A call whose end is unknown ends after all others.
+// read parses a history. A call with an unknown outcome is treated as returning after all other calls.
 func read(text string) (porcupine.Model, []porcupine.Event, error) {
 	model, events := register, []porcupine.Event{}
 	pending, next := map[string]int{}, 0
@@ -110,7 +111,7 @@ func read(text string) (porcupine.Model, []porcupine.Event, error) {
 			events = append(events, porcupine.Event{ClientId: client, Kind: porcupine.ReturnEvent, Value: told, Id: pending[process]})
 			delete(pending, process)
 		} else if function == "read" {
-			// It says nothing, whether it was done or not.
+			// A read that timed out constrains nothing, whether or not it was executed.
 			events = append(events, porcupine.Event{ClientId: client, Kind: porcupine.ReturnEvent, Value: output{unknown: true}, Id: pending[process]})
 			delete(pending, process)
 		}

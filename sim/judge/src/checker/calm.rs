@@ -1,15 +1,15 @@
-//! When nothing disturbed the cluster: no fault is in force, some member leads, none has just restarted or changed its
-//! role. Only then do the rules promise anything about how soon something happens.
+//! Finds the periods in which the cluster was stable: no fault was active, there was a leader, and no member had just
+//! restarted or changed its role. Timing guarantees apply only in these periods.
 
 use crate::record::{Event, History, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a calm cluster may take to bring something into the log, to notice that it is time for it, or to tell a client:
-/// far above a round trip and a tick, so that only what is missing exceeds it.
+/// Time that a stable cluster may take to commit an entry, notice a deadline or notify a client. It is far above a
+/// round trip and a tick, so it is exceeded only if the step never happens.
 pub(super) const SLACK_US: u64 = 2_000_000;
 
-/// The verbs with which a fault begins and ends (`sim/src/run/faults/mod.rs`, `run/cluster/mod.rs`); what follows names whom it hits. A
-/// `restart` undoes a `kill`, and is a moment of disturbance even without one.
+/// Prefixes of the events that start and end each kind of fault (`sim/src/run/faults/mod.rs`, `run/cluster/mod.rs`).
+/// The rest of the event names the target. A `restart` ends a `kill`, and is a brief disturbance even without one.
 const PAIRS: [(&str, &str); 8] = [
     ("kill ", "restart "),
     ("pause ", "resume "),
@@ -21,7 +21,7 @@ const PAIRS: [(&str, &str); 8] = [
     ("garble ", "messages as before"),
 ];
 
-/// Faults of a disk, `disk of n1 …`: the words with which each begins and ends (`sim/src/run/faults/disk.rs`).
+/// Texts that start and end each kind of disk fault, after `disk of n1 ` (`sim/src/run/faults/disk.rs`).
 const DISK_PAIRS: [(&str, &str); 4] = [
     ("stalls", "goes on"),
     ("syncs in ", "as fast as before"),
@@ -29,33 +29,34 @@ const DISK_PAIRS: [(&str, &str); 4] = [
     ("fails: ", "mended"),
 ];
 
-/// Part of the note that a member removed conflicting log entries, which is ordinary work of raft.
+/// Fragment of the event for a truncation of conflicting log entries. That is normal in raft and no disturbance.
 const TAIL_REMOVED: &str = " removed the log's entries ";
 
-/// A clock that is turned stays within the drift that every bound allows for, and lifetimes do not ask the time of day.
+/// Prefix of a clock fault, which is no disturbance: every time limit allows for the drift, and TTLs do not use the
+/// wall clock.
 const CLOCK: &str = "clock of ";
 
-/// A new version of the server runs from the next start on, and that is told as well.
+/// Prefix of a version change, which is no disturbance: it takes effect at the next start, which has its own event.
 const VERSION: &str = "install ";
 
-/// The fault that undoes others, except slow links: those go on by themselves.
+/// Text of the event that ends all faults except slow links, which have their own end event.
 const HEAL: &str = "heal";
 
-/// The stretches of a run in which something was disturbed.
+/// The intervals of a run in which the cluster was not stable.
 #[derive(Debug, Default)]
 pub(super) struct Calm {
-    /// Where each stretch begins and, of all stretches up to this one, the last end; microseconds.
+    /// Start of each interval, and the latest end of this and all earlier intervals, in microseconds.
     stretches: Vec<(u64, u64)>,
-    /// When the history ends.
+    /// Time of the history's last event, in microseconds.
     end_us: u64,
 }
 
 impl Calm {
-    /// Passes over the events.
+    /// Collects the disturbances in `history`.
     pub(super) fn of(history: &History) -> Calm {
         let mut calm = Calm::default();
         let mut state = State::default();
-        // Nobody leads at the beginning.
+        // A new cluster has no leader, so it starts out disturbed.
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             calm.end_us = *at_us;
@@ -75,20 +76,20 @@ impl Calm {
         calm
     }
 
-    /// The last moment up to `at_us` at which something was disturbed, microseconds.
+    /// Returns the last time up to `at_us` at which the cluster was disturbed, in microseconds.
     pub(super) fn disturbed_before(&self, at_us: u64) -> u64 {
         let begun = self.stretches.partition_point(|(from, _)| *from <= at_us);
         let last = self.stretches[..begun].last();
         last.map_or(0, |(_, to)| (*to).min(at_us))
     }
 
-    /// Whether the history tells what happened until `to_us`, and nothing was disturbed from `from_us` until then.
+    /// Whether the cluster was stable from `from_us` to `to_us`. Returns `false` if the history ends before `to_us`.
     pub(super) fn lasts(&self, from_us: u64, to_us: u64) -> bool {
         to_us <= self.end_us && self.disturbed_before(to_us) < from_us
     }
 
-    /// The first moment, if the history tells of it, at which nothing has been disturbed for `length_us` since `from_us` or
-    /// later.
+    /// Returns the first time at which the cluster has been stable for `length_us`, counting from `from_us` at the
+    /// earliest. Returns `None` if the history ends before then.
     pub(super) fn first_after(&self, from_us: u64, length_us: u64) -> Option<u64> {
         let over = self.stretches.partition_point(|(_, to)| *to <= from_us);
         let mut since_us = from_us;
@@ -108,13 +109,13 @@ impl Calm {
     }
 }
 
-/// What is the matter now.
+/// The current leaders and active faults, while the events are scanned.
 #[derive(Debug, Default)]
 struct State {
     leaders: BTreeSet<u64>,
     /// Number of active faults, by kind (an index into [`PAIRS`] followed by [`DISK_PAIRS`]) and target.
     faults: BTreeMap<(usize, String), u64>,
-    /// A fault that this list does not know may last until the healing.
+    /// Whether an unrecognised fault has occurred. It counts as active until the faults are healed.
     unknown: bool,
 }
 
@@ -123,7 +124,7 @@ impl State {
         !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
     }
 
-    /// Whether the event disturbs, or ends what disturbed.
+    /// Applies an event. Returns whether the event starts or ends a disturbance.
     fn take(&mut self, what: &What) -> bool {
         match what {
             What::Role { member, leader, .. } => {
@@ -161,7 +162,7 @@ impl State {
             .and_then(|rest| rest.split_once(' '))
         {
             for (kind, (begins, ends)) in (PAIRS.len()..).zip(DISK_PAIRS) {
-                // A disk has one state of each kind, so the first end undoes all.
+                // Disk faults of one kind do not stack, so the first end event clears the fault.
                 if state.starts_with(begins) {
                     self.faults.insert((kind, member.to_owned()), 1);
                     return;
@@ -173,7 +174,7 @@ impl State {
             }
         }
         for (kind, (begins, ends)) in PAIRS.iter().enumerate() {
-            // The end first: it may begin like the beginning.
+            // Match the end event first, because it may have the same prefix as the start event.
             if let Some(whom) = what.strip_prefix(ends) {
                 let whom = (kind, target(whom));
                 match self.faults.get_mut(&whom) {
@@ -185,7 +186,7 @@ impl State {
                 return;
             }
             if let Some(whom) = what.strip_prefix(begins) {
-                // How late and how much is not told again at the end.
+                // The end event does not repeat the latency or the rate, so these faults have no target.
                 let is_general = matches!(*begins, "latency " | "lose " | "garble ");
                 let whom = if is_general {
                     String::new()
@@ -200,7 +201,8 @@ impl State {
     }
 }
 
-/// How long a member is held in a window, if the event says that (`sim/src/run/window_passages.rs`). No event tells of the end.
+/// Returns the duration of a delay at a delay window, if the event reports one (`sim/src/run/window_passages.rs`). Such
+/// a delay has no end event.
 fn held_us(what: &What) -> Option<u64> {
     let What::Fault { what } = what else {
         return None;
@@ -210,7 +212,7 @@ fn held_us(what: &What) -> Option<u64> {
     Some(ms.saturating_mul(1_000))
 }
 
-/// Whom a fault hits, without how hard.
+/// Returns the target of a fault without its intensity.
 fn target(whom: &str) -> String {
     whom.split(", bursts").next().unwrap_or(whom).to_owned()
 }
@@ -219,7 +221,8 @@ fn target(whom: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What is disturbed where, for events a second apart; member 1 leads from the start.
+    /// Asserts whether the cluster is disturbed just after each event. Events are a second apart, and member 1 leads
+    /// from the start.
     fn check(events: &[What], expected: &[bool]) {
         let leads = What::Role {
             member: 1,

@@ -1,19 +1,22 @@
-//! When the time of signed tokens is over. Each member looks at its own clock, so a token may be good at one and over at
-//! another: that is right as long as each goes by what its clock showed during the call. A login's token lives as long as the
-//! cluster says, by the clock of the member that signed it.
+//! Checks the expiry of JWTs.
+//!
+//! Each member uses its own clock, so a JWT may be valid on one member and expired on another. That is correct as long
+//! as each decision matches the member's clock at some time during the call. A JWT from a login must have the
+//! configured TTL on the clock of the member that signed it.
 
 use super::evidence::{Call, Evidence, Moment, describe};
 use super::findings::{Accusation, Findings};
 use super::pass::{Pass, Use};
 use crate::record::{Op, Signed};
 
-/// A clock is read in other moments than those that the history tells of, and is told in whole microseconds.
+/// Tolerance for clock readings. Members do not read the clock exactly at the recorded times, and the history has whole
+/// microseconds.
 const ROUNDING_US: i64 = 1_000;
 
-/// Tokens count in whole seconds of the time of day.
+/// One second, which is the resolution of a JWT's expiry time.
 const SECOND_US: i64 = 1_000_000;
 
-/// Whether the time of the call's token was over at some moment of the call, on its member's clock.
+/// Whether the call's JWT was expired on its member's clock at any time during the call.
 pub(super) fn may_be_over(evidence: &Evidence<'_>, call: &Call<'_>) -> bool {
     let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
     let until_us = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
@@ -23,7 +26,7 @@ pub(super) fn may_be_over(evidence: &Evidence<'_>, call: &Call<'_>) -> bool {
     signed.is_some_and(|signed| latest.saturating_add(ROUNDING_US) >= signed.expires_us)
 }
 
-/// Holds the uses of signed tokens, and the tokens of logins, against the members' clocks.
+/// Checks the uses of JWTs, and the expiry time of each issued JWT, against the members' clocks.
 pub(super) fn check<'u>(
     pass: &Pass<'_>,
     uses: impl Iterator<Item = &'u Use>,
@@ -41,7 +44,7 @@ pub(super) fn check<'u>(
     }
 }
 
-/// A call that was accepted although its token's time was over all the time.
+/// Returns a violation if a call was accepted although its JWT was expired throughout the call.
 fn outlived(pass: &Pass<'_>, Use { call, index }: Use) -> Option<Accusation> {
     let call = pass.evidence.run.call(call);
     let signed = pass.evidence.run.signed.get(&call.token?)?;
@@ -70,7 +73,7 @@ fn outlived(pass: &Pass<'_>, Use { call, index }: Use) -> Option<Accusation> {
     ))
 }
 
-/// A login whose token lives longer than the cluster says, or ends sooner.
+/// Returns a violation if a login issued a JWT that expires earlier or later than the configured TTL allows.
 fn misdated(evidence: &Evidence<'_>, signed: &Signed) -> Option<Accusation> {
     let login = evidence.run.call(signed.call);
     let (end, _) = login.returned?;

@@ -1,19 +1,19 @@
-//! What was found, and which of it the verdict names: the finding that the history's own order puts first, so that a
-//! defect is blamed and not what follows from it.
+//! Collects the findings of all checks. The verdict reports the earliest one in history order, so that it names the
+//! cause and not a consequence.
 
 use crate::verdict::{Verdict, VerdictKind};
 
-/// What is held against the cluster.
+/// A violation of a property, found by one of the checks.
 #[derive(Clone, Debug)]
 pub(crate) struct Accusation {
-    /// The event that shows it.
+    /// Number of the event that reveals the violation.
     pub(crate) event: usize,
     pub(crate) property: &'static str,
     pub(crate) sentence: String,
     pub(crate) calls: Vec<u64>,
 }
 
-/// Findings so far: the first violation and the first reason not to decide.
+/// The earliest violation and the earliest reason for an `Undecided` verdict found so far.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     violation: Option<(usize, Verdict)>,
@@ -21,7 +21,7 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Takes what is held against the cluster.
+    /// Records a violation.
     pub(crate) fn accuse(&mut self, accusation: Accusation) {
         let Accusation {
             event,
@@ -32,7 +32,7 @@ impl Findings {
         self.violation(event, property, &sentence, calls);
     }
 
-    /// A property is broken; the event is the one that shows it.
+    /// Records a violation of `property`. `event` is the number of the event that reveals it.
     pub(crate) fn violation(
         &mut self,
         event: usize,
@@ -45,12 +45,12 @@ impl Findings {
         keep_first(&mut self.violation, event, verdict);
     }
 
-    /// Something that is needed is missing; the event is the one that needs it.
+    /// Records that the history lacks information which is needed to check `event`.
     pub(crate) fn doubt(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
         keep_first(&mut self.doubt, event, undecided(sentence, calls));
     }
 
-    /// A violation stands whatever else could not be decided.
+    /// Returns the verdict. A violation takes precedence over an undecided finding.
     pub(crate) fn verdict(self) -> Verdict {
         self.violation
             .or(self.doubt)
@@ -58,7 +58,7 @@ impl Findings {
     }
 }
 
-/// The verdict that the history does not tell.
+/// Returns an `Undecided` verdict for a history that is incomplete or inconsistent.
 pub(crate) fn undecided(sentence: String, calls: Vec<u64>) -> Verdict {
     Verdict {
         kind: VerdictKind::Undecided,

@@ -1,6 +1,8 @@
-//! The time of leases: none ends before the time for which it was granted, counted from its last renewal by the clock of
-//! whoever leads, and none goes on after that, as far as nothing disturbed the cluster (P17). A change of leader and a restart
-//! may count it anew. A lease whose renewal was sent in time to an undisturbed cluster does not expire (P21).
+//! Checks when leases expire.
+//!
+//! A lease must not expire before its TTL has passed on the leader's clock since its last renewal. In a stable cluster,
+//! it must not outlive its TTL either (P17). A leader change or a restart may reset the timer. A lease must not expire
+//! if a renewal was sent in time to a stable cluster (P21).
 
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Entry, Evidence, Moment, describe};
@@ -10,15 +12,16 @@ use super::pass::Pass;
 use crate::record::{Op, Outcome, TokenRules};
 use std::collections::BTreeMap;
 
-/// What is left of a lease that is longer than this may have been noted in the log, in whole seconds.
+/// TTL in seconds above which a lease's remaining time may be checkpointed in the log, rounded to whole seconds.
 const NOTED_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// A renewal that is sent this long before its lease expires is in time. etcd's clients renew a lease of 5 s earlier than that.
+/// Time before a lease's expiry by which a renewal must be sent to count as in time. etcd's clients renew a 5 s lease
+/// earlier than that.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
-/// Holds the leases' ends against time, as far as the pass has come.
+/// Checks the timing of lease expiries in the replayed part of the log.
 pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
     let Evidence {
         history, run, log, ..
@@ -36,7 +39,7 @@ pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
             None => times.expired(entry, pass.evidence),
         }
     }
-    // What the pass has not reached may have ended the others.
+    // Check the remaining leases only after a complete replay. An entry that was not replayed may have removed them.
     if pass.next > log.end {
         let end = Moment {
             event: history.events.len(),
@@ -51,21 +54,21 @@ pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
     }
 }
 
-/// A lease since its last renewal.
+/// A live lease and its last renewal.
 struct Lease<'r, 'h> {
-    /// The call that asked for it.
+    /// The LeaseGrant call that created the lease.
     granted: &'r Call<'h>,
-    /// For how long at least, seconds.
+    /// Lower bound of the TTL, in seconds.
     ttl: i64,
-    /// Whether a client was told for how long: a member may grant more than was asked for.
+    /// Whether a response confirmed the TTL. A member may grant more than was requested.
     is_known: bool,
-    /// The last renewal, or the grant: its index, and when it was first applied.
+    /// Log index of the last renewal or of the grant. `renewed` is the time at which that entry was first applied.
     renewed_index: u64,
     renewed: Moment,
 }
 
 impl Lease<'_, '_> {
-    /// The least and the most that it may live without a renewal, microseconds.
+    /// Returns the shortest and longest time that the lease may live without a renewal, in microseconds.
     fn spans(&self, rules: TokenRules) -> (u64, u64) {
         let own_us = u128::from(self.ttl.unsigned_abs()) * u128::from(SECOND_US);
         let (least, most) = counted(own_us, rules);
@@ -78,7 +81,7 @@ impl Lease<'_, '_> {
     }
 }
 
-/// The leases that are there, as far as the pass has come.
+/// Tracks live leases through the log and collects violations of their TTLs.
 struct Times<'r, 'h> {
     calm: Calm,
     rules: TokenRules,
@@ -87,7 +90,7 @@ struct Times<'r, 'h> {
 }
 
 impl<'r, 'h> Times<'r, 'h> {
-    /// What a client's entry does to a lease.
+    /// Applies a client's grant, renewal or revocation of a lease.
     fn called(&mut self, entry: &Entry<'_>, call: &'r Call<'h>) {
         let (renewed_index, renewed) = (entry.applied.index, entry.seen);
         match call.op {
@@ -123,7 +126,8 @@ impl<'r, 'h> Times<'r, 'h> {
         }
     }
 
-    /// What an entry of the cluster's own does: it ends a lease, unless that was renewed after what the entry has seen.
+    /// Applies a `lease-expire` entry and checks its timing. The entry has no effect if the lease was renewed after it
+    /// was proposed.
     fn expired(&mut self, entry: &Entry<'_>, evidence: &Evidence<'_>) {
         let Some(note) = entry.applied.lease.as_deref() else {
             return;
@@ -149,7 +153,7 @@ impl<'r, 'h> Times<'r, 'h> {
         }
     }
 
-    /// Objects to the expiry of a lease while a renewal that was sent in time had not been decided.
+    /// Reports a lease that expired while a renewal that was sent in time was still pending.
     fn check_pending_renewals(
         &mut self,
         id: i64,
@@ -183,7 +187,7 @@ impl<'r, 'h> Times<'r, 'h> {
         });
     }
 
-    /// Objects to a lease that was still there at `until` and should not have been.
+    /// Reports a lease that still existed at `until` although it should have expired.
     fn judge_age(&mut self, lease: &Lease<'_, '_>, until: Moment) {
         let (_, most_us) = lease.spans(self.rules);
         let length_us = most_us.saturating_add(SLACK_US);

@@ -1,6 +1,7 @@
-//! The age of tokens in virtual time: an expiry must not come too early (P7), uses must be reported in time (P7), and a
-//! token that nobody uses must end (P17). Everything allows for clocks that drift, and nothing is claimed of a time in
-//! which the cluster was disturbed.
+//! Checks the lifetimes of simple tokens in virtual time.
+//!
+//! A token must not expire too early (P7), its use must lead to a timely refresh entry in the log (P7), and an unused
+//! token must expire (P17). All limits allow for clock drift. Deadlines do not apply while the cluster is disturbed.
 
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Entry, Evidence, Moment, describe};
@@ -10,19 +11,19 @@ use crate::model::Token;
 use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
 
-/// Clocks count in milliseconds: a deadline may be rounded down by one.
+/// Rounding tolerance. Clocks count in milliseconds, so a deadline may be rounded down by one.
 pub(super) const ROUNDING_US: u64 = 1000;
 
 const MILLION: u64 = 1_000_000;
 
-/// True times that a lifetime may take on a member's own clock, microseconds.
+/// Time limits derived from the token TTL and the clock drift, in microseconds of virtual time.
 #[derive(Clone, Copy, Debug)]
 struct Spans {
-    /// A token is not expired before it has been unused for this long: 1¼ lifetimes by the fastest clock.
+    /// Minimum idle time before a token expires: 1¼ TTLs on the fastest clock.
     expiry_least_us: u64,
-    /// Uses are reported at least this often: a quarter of a lifetime by the slowest clock.
+    /// Maximum time between a use and its refresh entry: a quarter of the TTL on the slowest clock.
     report_most_us: u64,
-    /// A token that is not used ends within this: 1½ lifetimes by the slowest clock.
+    /// Maximum idle time before a token expires: 1½ TTLs on the slowest clock.
     unused_most_us: u64,
 }
 
@@ -37,7 +38,7 @@ impl Spans {
     }
 }
 
-/// The least and the most that a member may need, in truth, until its own clock has counted so many microseconds.
+/// Returns the shortest and longest virtual time in which a drifting clock advances by `own_us`, in microseconds.
 pub(super) fn counted(own_us: u128, rules: TokenRules) -> (u64, u64) {
     let drift = rules.drift_ppm.min(MILLION - 1);
     let by = |clock: u64| {
@@ -47,7 +48,7 @@ pub(super) fn counted(own_us: u128, rules: TokenRules) -> (u64, u64) {
     (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
 }
 
-/// Whether an expiry ended the token of `login` before its time.
+/// Returns a violation if the `token-expire` entry expired the token of `login` too early.
 pub(super) fn expired_early(pass: &Pass<'_>, entry: &Entry<'_>, login: u64) -> Option<Accusation> {
     let last = pass.model.token(login)?.refreshed_at;
     let reported = pass.evidence.log.entry(last)?.seen;
@@ -72,7 +73,7 @@ pub(super) fn expired_early(pass: &Pass<'_>, entry: &Entry<'_>, login: u64) -> O
     })
 }
 
-/// Holds the uses of tokens against the reports and the expiries in the log.
+/// Checks each use of a simple token against the refresh and expiry entries in the log.
 pub(super) fn check<'u>(
     pass: &Pass<'_>,
     uses: impl Iterator<Item = &'u Use>,
@@ -94,32 +95,32 @@ pub(super) fn check<'u>(
     }
 }
 
-/// When things happened to tokens.
+/// The times at which each simple token was refreshed and presented.
 struct Ages {
     calm: Calm,
     spans: Spans,
-    /// By login: when its entry and the reports of use were first applied, in order, microseconds.
+    /// Times at which the login entry and each refresh were first applied, by login, in order and in microseconds.
     reports: BTreeMap<u64, Vec<u64>>,
-    /// By login: when calls with its token were sent and answered, in order of sending. A call that is never answered
-    /// ends never.
+    /// Send and return times of the calls that presented the token, by login and in send order. A call that never
+    /// returns ends at `u64::MAX`.
     presented: BTreeMap<u64, Vec<(u64, u64)>>,
 }
 
 impl Ages {
-    /// Whether a use of a token should have been reported and was not.
+    /// Returns a violation if the log has no timely refresh for the call's use of its token.
     fn unreported(&self, pass: &Pass<'_>, call: &Call<'_>) -> Option<Accusation> {
         let login = call.token?;
         let (end, _) = call.answer()?;
         let within_us = self.spans.report_most_us.saturating_add(SLACK_US);
         let due_us = end.at_us.checked_add(within_us)?;
-        // A report just before the use may cover it.
+        // A refresh just before the use may cover it.
         let since_us = call.invoked.at_us.checked_sub(within_us)?;
         if !self.calm.lasts(since_us, due_us) {
             return None;
         }
         let reports = self.reports.get(&login)?;
         let is_reported = reports.iter().any(|at| (since_us..=due_us).contains(at));
-        // A token that has ended need not be reported.
+        // A token that was invalidated by the deadline needs no refresh.
         let token = pass.model.token(login)?;
         let ended = token.end.and_then(|end| pass.evidence.log.entry(end.index));
         if is_reported || ended.is_some_and(|ended| ended.seen.at_us <= due_us) {
@@ -137,9 +138,9 @@ impl Ages {
         Some(accuse(end, "P7", sentence, call, login))
     }
 
-    /// Whether a token was accepted that should have ended long before.
+    /// Returns a violation if the call was accepted with a token that should have expired.
     fn outlived(&self, pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Option<Accusation> {
-        // A local read may come from an old view.
+        // A serializable read may use a stale view.
         if call.is_serializable() {
             return None;
         }
@@ -186,7 +187,7 @@ fn accuse(
     }
 }
 
-/// When each login's entry, and reports of uses of its token, were first applied.
+/// Returns the times at which each login's entry and the refreshes of its token were first applied.
 fn reports(pass: &Pass<'_>) -> BTreeMap<u64, Vec<u64>> {
     let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let mut logins = BTreeMap::new();
@@ -194,7 +195,7 @@ fn reports(pass: &Pass<'_>) -> BTreeMap<u64, Vec<u64>> {
         let at_us = entry.seen.at_us;
         if let Some(login) = entry.call.filter(|login| {
             let token = pass.model.token(*login);
-            // Nobody reports uses of a signed token.
+            // JWTs are never refreshed.
             let is_kept = |token: &Token| token.claim.is_none();
             token.is_some_and(|token| is_kept(token) && token.index == entry.applied.index)
         }) {
@@ -212,7 +213,7 @@ fn reports(pass: &Pass<'_>) -> BTreeMap<u64, Vec<u64>> {
     reports
 }
 
-/// When each login's token was presented.
+/// Returns the send and return times of the calls that presented each login's token.
 fn presented(evidence: &Evidence<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {

@@ -1,6 +1,8 @@
-//! Local reads (P4): the answer must be that of one index which the member had applied, and no older than what it had
-//! answered from before. The index that the member names is a hint. If it does not fit, another may: then the hint was
-//! wrong, and nothing is held against the rules. If none fits, the accusation stands.
+//! Rechecks serializable reads that do not match the index which their member reported (P4).
+//!
+//! The response must match one index that the member had applied, and that index must not be below any that the member
+//! had served before. The reported index is only a hint. If another permitted index matches, the hint was wrong and the
+//! verdict is `Undecided`. If none matches, the read is a violation.
 
 use super::blame::answers::fits;
 use super::evidence::{Evidence, describe};
@@ -8,16 +10,16 @@ use super::findings::{Accusation, Findings};
 use super::replay::replay;
 use std::collections::BTreeMap;
 
-/// Indices that may be behind a local read.
+/// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
 struct Range {
-    /// What its member had answered from before the call was sent, or had on disk when it started.
+    /// Highest index that the member had served before the call was sent, or had on disk when it started.
     low: u64,
-    /// What its member had applied by the answer.
+    /// Highest index that the member had applied when the call returned.
     high: u64,
 }
 
-/// Looks for another index behind each local read that does not fit, and reports.
+/// Searches for another index that explains each mismatched serializable read, and reports the result.
 pub(super) fn settle(
     evidence: &Evidence<'_>,
     suspects: BTreeMap<u64, Accusation>,
@@ -52,7 +54,7 @@ pub(super) fn settle(
     }
 }
 
-/// For each suspect the indices that may be behind it.
+/// Returns the candidate indices of each mismatched read.
 fn ranges(evidence: &Evidence<'_>, suspects: &BTreeMap<u64, Accusation>) -> BTreeMap<u64, Range> {
     let range = |number: &u64| {
         let call = evidence.run.call(*number);
@@ -64,9 +66,9 @@ fn ranges(evidence: &Evidence<'_>, suspects: &BTreeMap<u64, Accusation>) -> BTre
     suspects.keys().map(range).collect()
 }
 
-/// Goes through the log once more. Gives the first index that explains each call, and the first index not reached.
+/// Replays the log again. Returns the first matching index for each call, and the first index that was not replayed.
 fn explain(evidence: &Evidence<'_>, ranges: &BTreeMap<u64, Range>) -> (BTreeMap<u64, u64>, u64) {
-    // Whatever is wrong with the log has been reported.
+    // The first replay has already reported any problem with the log.
     let mut unheard = Findings::default();
     let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for (call, range) in ranges {

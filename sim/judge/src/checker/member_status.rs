@@ -1,5 +1,5 @@
-//! Checks what a member reports about itself: its applied index, its health, and that it is a learner (P4). None of these may
-//! come from a state below the member's floor (`evidence/bounds.rs`).
+//! Checks a member's reports about itself: its applied index, its health and its learner status (P4). None of them may
+//! come from a state below the member's floor, the lowest index that it may serve (`evidence/bounds.rs`).
 
 use super::evidence::{Call, Evidence, describe};
 use super::findings::Findings;

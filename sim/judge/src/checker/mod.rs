@@ -1,11 +1,19 @@
-//! Judges by what members recorded: whether every decision was right where it stands in their log.
+//! Log-based checker: verifies that each decision which the members recorded is correct at its position in the log.
 //!
-//! Each stage knows only those before it. [`evidence`] says what happened and whether that fits together. [`replay`] steps a
-//! model through the agreed log, holds every entry against it, and gives the [`pass`] that it made; at each state on its way
-//! [`views`], [`windows`] and [`watches`] look at what was answered there without an entry, [`queues`] at who has which lock, and [`observers`] at what observers of elections hear. [`member_status`] checks what members say about themselves. What needs the whole pass comes
-//! last: [`lifetimes`] holds the tokens' ages against virtual time, [`expiry`] those of signed tokens against the clocks of members, [`lease_times`] those of leases, [`staleness`] measures
-//! how long revocations took, [`retention`] what the cluster forgets by itself, [`local`] looks for another index behind local reads that do not fit. [`blame`] names the property. What each finds goes
-//! to [`findings`], and the earliest in the history's own order wins; [`state_shown`] adds the state around it.
+//! Each stage depends only on earlier ones:
+//!
+//! 1. [`evidence`] indexes the history and checks that it is consistent.
+//! 2. [`replay`] runs the model over the agreed log, checks every entry and returns the resulting [`pass`].
+//! 3. At each replayed state, [`views`], [`windows`] and [`watches`] check responses that have no log entry, [`queues`]
+//!    checks lock holders, and [`observers`] checks election observers.
+//! 4. [`member_status`] checks the members' reports about themselves.
+//! 5. The last checks need the complete replay. [`lifetimes`] checks the expiry of simple tokens in virtual time,
+//!    [`expiry`] that of JWTs on the members' clocks, and [`lease_times`] that of leases. [`staleness`] measures how
+//!    long revocations took. [`retention`] checks automatic compaction. [`local`] looks for another index that explains
+//!    a mismatched serializable read.
+//!
+//! [`blame`] determines the violated property. All checks report to [`findings`], which keeps the earliest finding in
+//! history order. [`state_shown`] adds the state around a violation to the verdict.
 
 mod blame;
 mod calm;
@@ -46,17 +54,17 @@ use views::Views;
 use watches::Watches;
 use windows::Windows;
 
-/// A history whose calls are known, so that it can be judged.
+/// A well-formed history together with its calls, ready to be checked.
 pub(crate) struct Case<'h> {
     history: &'h History,
     run: Run<'h>,
 }
 
 impl<'h> Case<'h> {
-    /// Makes calls of the history's events.
+    /// Assembles the history's events into calls.
     ///
     /// # Errors
-    /// The verdict on a history that contradicts itself or leaves out what the answer needs.
+    /// Returns an `Undecided` verdict if the history is inconsistent or incomplete.
     pub(crate) fn open(history: &'h History) -> Result<Case<'h>, Verdict> {
         match Run::read(history) {
             Ok(run) => Ok(Case { history, run }),
@@ -64,7 +72,7 @@ impl<'h> Case<'h> {
         }
     }
 
-    /// Judges by what members recorded.
+    /// Checks the history against the members' records. Returns the verdict and the staleness of revocations.
     pub(crate) fn judge(&self) -> (Verdict, Staleness) {
         let mut findings = Findings::default();
         let evidence = Evidence::gather(self.history, &self.run, &mut findings);

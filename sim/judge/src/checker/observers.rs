@@ -1,5 +1,5 @@
-//! Checks observers of elections. An observer gets the leader at its start and then every later leader and value, once and in
-//! order (P19), and nothing that was written after it lost the permission to read the election's keys (P13).
+//! Checks election observers. An observer receives the current leader and then every later leader and value, once and
+//! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys (P13).
 
 use super::evidence::{Call, Evidence, describe};
 use super::findings::Findings;
@@ -10,9 +10,9 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The observers of a history, as far as the pass has come.
+/// Checks the responses of Observe calls during the replay.
 pub(super) struct Observers {
-    /// Calls by the index at which they were let in.
+    /// Observe calls by the index at which they were admitted.
     opening: BTreeMap<u64, Vec<u64>>,
     open: Vec<Observer>,
 }
@@ -20,9 +20,9 @@ pub(super) struct Observers {
 struct Observer {
     call: u64,
     watcher: Watcher,
-    /// Leaders since its start, one for each change.
+    /// Expected leaders since the start of the call, one for each change.
     leaders: Vec<Pair>,
-    /// Number of leaders at the last index at which it had the permission.
+    /// Length of `leaders` at the last index at which the observer had the permission.
     permitted: usize,
 }
 
@@ -40,7 +40,7 @@ impl Observers {
         }
     }
 
-    /// Follows the elections to the state at `indices`, whose last one is the model's.
+    /// Records each observer's expected leader at `indices`. The model holds the state at the last of these indices.
     pub(super) fn look(&mut self, pass: &Pass<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.start();
         for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
@@ -69,7 +69,7 @@ impl Observers {
         }
     }
 
-    /// Compares what the observers were told, when the pass has ended.
+    /// Compares the leaders that each observer received with the expected ones. Call this after the replay.
     pub(super) fn settle(&self, pass: &Pass<'_>, findings: &mut Findings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
@@ -77,7 +77,7 @@ impl Observers {
                 continue;
             };
             if pass.next <= pass.evidence.bounds.window(call.number).high {
-                continue; // The reason why the pass ended early has been reported.
+                continue; // The replay stopped early and has reported why.
             }
             if let Some((property, sentence)) = observer.mistake(call, &reply.kvs) {
                 findings.violation(end.event, property, &sentence, vec![call.number]);

@@ -1,48 +1,48 @@
-//! How far the model has come through the agreed log, and what it saw on the way. [`replay`](super::replay) makes a pass;
-//! everybody else only looks at it.
+//! State of a replay of the agreed log: the model, and the facts collected along the way. Only
+//! [`replay`](super::replay) modifies it; the other checks read it.
 
 use super::evidence::{Call, Evidence};
 use crate::model::{Accounts, Model};
 use crate::record::{Op, What};
 use std::collections::BTreeSet;
 
-/// An accepted auth change.
+/// An accepted auth change: its log index and the call that made it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Change {
     pub(crate) index: u64,
     pub(crate) call: u64,
 }
 
-/// A call that was accepted on the strength of its token.
+/// A call that was accepted because of its token.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Use {
     pub(crate) call: u64,
-    /// Where it was decided.
+    /// Log index at which the call was decided.
     pub(crate) index: u64,
 }
 
-/// A pass over the log.
+/// State of one replay of the agreed log through the model.
 #[derive(Debug)]
 pub(crate) struct Pass<'e> {
     pub(crate) evidence: &'e Evidence<'e>,
-    /// The state that the rules give, behind the last index that was reached.
+    /// Model state after the last replayed index.
     pub(crate) model: Model,
-    /// Auth changes so far, by index.
+    /// Auth changes replayed so far, in log order.
     pub(crate) changes: Vec<Change>,
-    /// Last index after which auth was off.
+    /// Last index after which auth was disabled.
     pub(crate) last_off: u64,
-    /// Entries that needed their call's token.
+    /// Replayed entries that were accepted because of their call's token.
     pub(crate) uses: Vec<Use>,
-    /// Once the pass has ended: the first index that it did not reach, because the log says no more or because the model and
-    /// the cluster are in different states from there on.
+    /// First index that was not replayed, because the agreed log ends or because the model and the cluster diverge
+    /// there. Set when the replay ends.
     pub(crate) next: u64,
 }
 
 impl<'e> Pass<'e> {
-    /// A pass that has not begun.
+    /// Creates the state before the first entry.
     pub(crate) fn new(evidence: &'e Evidence<'e>) -> Pass<'e> {
         let mut model = Model::with_rules(evidence.rules());
-        // Also those of logins: a member that has not applied the login yet believes what the token says.
+        // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
         signed.for_each(|signed| model.know(signed));
         for (number, user) in &evidence.run.certificates {
@@ -59,15 +59,15 @@ impl<'e> Pass<'e> {
         }
     }
 
-    /// Whether an accepted call needed its token here.
+    /// Whether an accepted call needed its token in the current state.
     pub(crate) fn needs_token(&self, call: &Call<'_>) -> bool {
-        // To see the flag nobody needs one, and the entry that switches it on is decided while auth is off.
+        // AuthStatus needs no token, and the AuthEnable entry is decided while auth is still disabled.
         !matches!(call.op, Op::AuthStatus {} | Op::AuthEnable {})
             && call.token.is_some()
             && self.model.accounts().is_enabled()
     }
 
-    /// The auth change up to `index` that last turned the caller's right into what it is there.
+    /// Returns the last auth change up to `index` that granted or revoked the caller's permission for `call`.
     pub(crate) fn turn(&self, call: &Call<'_>, index: u64) -> Option<Change> {
         let user = self.evidence.run.user_of(call);
         let op = &*self.model.keys().in_full(call.op);
@@ -85,8 +85,8 @@ impl<'e> Pass<'e> {
         turn
     }
 
-    /// The first change after `after` and up to `until` that moved the user's epoch, and so ended the credentials given
-    /// before.
+    /// Returns the first auth change in `(after, until]` that started a new epoch for `user` and so invalidated the
+    /// user's earlier credentials.
     pub(crate) fn epoch_moved(&self, user: &str, after: u64, until: u64) -> Option<Change> {
         let first = self.changes.partition_point(|c| c.index <= after);
         let later = self.changes[first..].iter();
@@ -96,7 +96,7 @@ impl<'e> Pass<'e> {
     }
 }
 
-/// The members that the cluster was created with: those that started or were removed, and that no call added.
+/// Returns the initial members: those that started or were removed, and that no call added.
 fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
@@ -117,7 +117,7 @@ fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
     &members - &added
 }
 
-/// Whether an accepted auth change moves the user's epoch.
+/// Whether an accepted auth change starts a new epoch for `user`.
 fn moves_epoch(change: &Op, user: &str) -> bool {
     match change {
         Op::AuthDisable {} => true,

@@ -1,29 +1,36 @@
-//! How long after a revocation had returned some member still allowed what it took, through a local read. Any lag of a
-//! member may cause that, so it is a figure and no violation, until the faults are healed: then a member must catch up.
+//! Measures how long serializable reads were still allowed after a revocation had been acknowledged.
+//!
+//! Any lagging member can cause this, so it is a metric and not a violation. Once the faults are healed, however, every
+//! member must catch up in time.
 
 use super::evidence::{Evidence, describe, place};
 use super::findings::{Accusation, Findings};
 use super::views::Stale;
 use crate::record::{Event, What};
 
-/// How long a member may answer from before a revocation once the faults are healed, or once the revocation has returned
-/// if that is later. Healing was measured to take 3 s at worst, most of it for connections that must be found dead
-/// (`sim/src/run/liveness.rs`); an election and a few heartbeats come on top.
+/// Maximum time for which a member may serve a state from before a revocation, counted from the healing of the faults
+/// or from the revocation's response, whichever is later.
+///
+/// Recovery was measured to take at most 3 s, mostly to detect dead connections (`sim/src/run/liveness.rs`). An
+/// election and a few heartbeats add to that.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 
-/// How long revocations took to reach every member, as far as local reads showed it. A revocation here is whatever took
-/// a right or ended a token: a password change, a deletion and an expiry count too.
+/// Delay with which revocations reached all members, as observed through serializable reads.
+///
+/// A revocation is any change that removes a permission or invalidates a token, including a password change, a deletion
+/// and an expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Staleness {
-    /// The longest time between a revocation's return and a later call that was still allowed, milliseconds.
+    /// Longest time between a revocation's response and a later call that was still allowed, in milliseconds.
     pub max_ms: u64,
-    /// The most entries that some member had applied since a revocation when such a call was sent.
+    /// Largest number of entries that any member had applied beyond a revocation when a call that was still allowed was
+    /// sent.
     pub max_entries: u64,
-    /// Calls that were still allowed.
+    /// Number of calls that were still allowed after a revocation.
     pub calls: u64,
 }
 
-/// Measures the stale reads, and reports those that come too late after the healing.
+/// Measures the staleness of revocations, and reports stale reads that occur too long after the faults were healed.
 pub(super) fn measure(
     evidence: &Evidence<'_>,
     stale: &[Stale],
@@ -72,7 +79,7 @@ pub(super) fn measure(
     staleness
 }
 
-/// When calls had been answered that stand up to which index: times, each with the greatest index so far.
+/// Returns `(time, index)` for each response that raised the highest acknowledged log index.
 fn answered(evidence: &Evidence<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {

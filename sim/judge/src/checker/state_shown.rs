@@ -1,4 +1,4 @@
-//! A state in a line: what matters of it for certain calls, and no more.
+//! Summarises a model state in one line, restricted to the users, roles and keys of given calls.
 
 use super::evidence::Evidence;
 use super::findings::Findings;
@@ -9,20 +9,20 @@ use crate::words;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// Users, roles and keys shown at most; more would hide the point.
+/// Maximum number of users, roles and keys in a summary, to keep it readable.
 const SHOWN: usize = 4;
 
-/// Whom and what a state is shown for.
+/// The users, roles and keys that a state summary covers.
 #[derive(Debug, Default)]
 struct Subjects<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Keys and range ends.
+    /// Pairs of key and range end.
     keys: BTreeSet<(&'h str, &'h str)>,
 }
 
 impl<'h> Subjects<'h> {
-    /// Adds whom and what a call is about.
+    /// Adds the users, roles and keys that `op` refers to.
     fn note(&mut self, op: &'h Op) {
         match op {
             Op::Login { user, .. }
@@ -94,7 +94,7 @@ impl<'h> Subjects<'h> {
         }
     }
 
-    /// The state of the subjects: `auth on at auth revision 9; alice: password alice-2, roles writer; …`.
+    /// Formats the state within this scope: `auth on at auth revision 9; alice: password alice-2, roles writer; …`.
     fn line(&self, model: &Model) -> String {
         let accounts = model.accounts();
         let flag = if accounts.is_enabled() { "on" } else { "off" };
@@ -155,8 +155,10 @@ impl<'h> Subjects<'h> {
     }
 }
 
-/// The state before and after the index at which the first of the calls was decided, a line each: the model's, by the
-/// rules, not what any member had. Without an index, or without calls, there is nothing to show.
+/// Returns one line each for the model's state before and after the index at which the first of `calls` was decided, or
+/// a single line if that call has no log entry.
+///
+/// The lines show the expected state, not that of any member. The result is empty if there is no call or no such index.
 pub(super) fn around(evidence: &Evidence<'_>, calls: &[u64]) -> Vec<String> {
     let Evidence { run, log, .. } = evidence;
     let Some(first) = calls.first().map(|number| run.call(*number)) else {
@@ -173,7 +175,8 @@ pub(super) fn around(evidence: &Evidence<'_>, calls: &[u64]) -> Vec<String> {
         subjects.users.extend((!user.is_empty()).then_some(user));
         subjects.note(call.op);
     }
-    // Again from the start, for violations only: to keep every state on the way would cost each passing run.
+    // Replay from the start. This runs only for violations, whereas keeping every state would slow down every passing
+    // run.
     let mut unheard = Findings::default();
     let (mut before, mut at) = (None, None);
     let again = replay(evidence, &mut unheard, |pass, indices, _| {
@@ -190,7 +193,7 @@ pub(super) fn around(evidence: &Evidence<'_>, calls: &[u64]) -> Vec<String> {
     let line = |place: &str, model: Option<Model>| {
         model.map(|model| format!("{place} index {index}: {}", subjects.line(&model)))
     };
-    // An answer from a view changes nothing.
+    // A call served from a view does not change the state.
     if entry.is_none() {
         return line("at", at).into_iter().collect();
     }

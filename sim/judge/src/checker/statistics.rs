@@ -1,29 +1,29 @@
-//! How much a history has seen: a test whose histories are drawn must tell quiet ones from empty ones.
+//! Counts calls by outcome, so that tests can verify that generated histories exercise something.
 
 use crate::model::Refusal;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
-/// Calls by what became of them.
+/// Number of calls in a history, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    /// All of them.
+    /// Total number of calls.
     pub(crate) calls: u64,
-    /// Logins that gave a token.
+    /// Logins that issued a token.
     pub(crate) logins_ok: u64,
-    /// Logins that were refused.
+    /// Logins that were rejected.
     pub(crate) logins_refused: u64,
-    /// Other calls that were done.
+    /// Successful calls other than logins.
     pub(crate) allowed: u64,
-    /// Other calls that were refused for who asked: no right, no identity, a dead token, an old auth revision.
+    /// Calls other than logins that were denied: no permission, anonymous caller, invalid token or stale auth revision.
     pub(crate) denied: u64,
-    /// Other calls that were refused for what was asked, or because the cluster could not.
+    /// Calls other than logins that failed for any other reason.
     pub(crate) refused_otherwise: u64,
-    /// Calls of any kind whose answer was lost or says nothing.
+    /// Calls of any kind with an unknown outcome or no response.
     pub(crate) unknown: u64,
 }
 
-/// Counts the calls of a run.
+/// Counts the calls in `history` by outcome.
 pub(crate) fn count(history: &History) -> Counts {
     let mut counts = Counts::default();
     let mut is_login = BTreeMap::new();
@@ -31,7 +31,7 @@ pub(crate) fn count(history: &History) -> Counts {
         match &event.what {
             What::Invoke { call, op, .. } => {
                 counts.calls += 1;
-                counts.unknown += 1; // Until it is answered.
+                counts.unknown += 1; // Until the call returns.
                 is_login.insert(*call, matches!(**op, Op::Login { .. }));
             }
             What::Return { call, outcome } => {

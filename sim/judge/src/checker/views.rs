@@ -1,5 +1,7 @@
-//! Calls that were answered without an entry, from the view of an index: each is looked at where it stands, so one pass is
-//! enough. What only the end of the pass can settle is kept for those who judge it then.
+//! Checks calls that were served from a member's view, without a log entry.
+//!
+//! Each call is checked when the replay reaches the view's index, so one replay is enough. Results that need the
+//! complete replay are collected for later checks.
 
 use super::blame::{self, Verdicted, answers, disclosure};
 use super::evidence::{Call, Evidence, describe};
@@ -10,34 +12,35 @@ use crate::record::Outcome;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A local read that was allowed although that had been taken before it was sent.
+/// A serializable read that was allowed although its permission or token had been revoked before it was sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stale {
     pub(super) call: u64,
-    /// Index of the entry that took it.
+    /// Log index of the revocation.
     pub(super) since: u64,
 }
 
-/// What is to be looked at after which index, and what came of it.
+/// Checks the calls that were served from a view during the replay, and collects results for later checks.
 #[derive(Debug, Default)]
 pub(super) struct Views {
-    /// Calls that were answered from the view of an index, with that index, in its order.
+    /// `(index, call)` for each call that was served from a view, sorted by index.
     views: Vec<(u64, u64)>,
-    /// Calls that should have seen at least this index, but did not.
+    /// Linearizable calls that were served from an outdated view, by the lowest index that they should have seen.
     late: BTreeMap<u64, Vec<u64>>,
-    /// Local reads that were answered from an older index than what others had been told before they were sent.
+    /// Serializable reads from a view below the index that had been acknowledged before they were sent, by that
+    /// acknowledged index.
     old: BTreeMap<u64, Vec<u64>>,
-    /// Local reads whose answer is not that of the index which their member named, with what is held against them if
-    /// no other index explains them.
+    /// Serializable reads that do not match the index which their member reported. Each has the violation to report if
+    /// no other index explains it.
     pub(super) suspects: BTreeMap<u64, Accusation>,
-    /// Local reads that were allowed although the right to them, or the token, had been taken before they were sent.
+    /// Serializable reads that were allowed although their permission or token had been revoked before they were sent.
     pub(super) stale: Vec<Stale>,
-    /// Calls that needed their token.
+    /// Calls that were accepted because of their token.
     pub(super) uses: Vec<Use>,
 }
 
 impl Views {
-    /// Collects the calls; what a member answered backwards is held against it at once.
+    /// Collects the calls that were served from a view, and checks that no member went back to an older view.
     pub(super) fn of(evidence: &Evidence<'_>, findings: &mut Findings) -> Views {
         let mut views = Views::default();
         let bounds = &evidence.bounds;
@@ -59,8 +62,8 @@ impl Views {
         views
     }
 
-    /// A member never answers from an older state than one that it has answered from before, not even after a restart, and a new
-    /// member answers nothing before it has caught up.
+    /// Checks that no member serves an older state than it has served before, even after a restart, and that a new
+    /// member serves nothing before it has caught up.
     fn suspect_backward(&mut self, evidence: &Evidence<'_>, findings: &mut Findings) {
         for call in evidence
             .run
@@ -96,7 +99,7 @@ impl Views {
         }
     }
 
-    /// Looks at the calls that stand just after the given indices.
+    /// Checks the calls that were served from, or should have seen, the state at `indices`.
     pub(super) fn look(
         &mut self,
         pass: &Pass<'_>,
@@ -130,7 +133,7 @@ impl Views {
         }
     }
 
-    /// Names the late reads that the pass has not reached.
+    /// Reports the outdated reads that the replay did not reach.
     pub(super) fn give_up(&self, pass: &Pass<'_>, findings: &mut Findings) {
         for call in self.late.range(pass.next..).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*call);
@@ -140,7 +143,7 @@ impl Views {
         }
     }
 
-    /// Judges an answer from the view of an index.
+    /// Checks the response of a call that was served from the view at `index`.
     fn judge(&mut self, pass: &Pass<'_>, index: u64, call: &Call<'_>, findings: &mut Findings) {
         let expected = pass.model.read(call.caller(), call.op);
         let Some((end, outcome)) = call.answer() else {
@@ -180,7 +183,7 @@ impl Views {
     }
 }
 
-/// What makes a local read stale that was allowed: the state here, which it should have seen, refuses it.
+/// Returns the revocation that an allowed serializable read missed, if the current model state would deny the read.
 fn stale(pass: &Pass<'_>, call: &Call<'_>) -> Option<Stale> {
     let low = pass.evidence.bounds.window(call.number).low;
     let since = match pass.model.decide(call.caller(), call.op) {

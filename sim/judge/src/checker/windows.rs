@@ -1,5 +1,7 @@
-//! Refusals whose place in the log is not known, or not to be trusted: something within the call's window must explain
-//! them. A member's restart, a lag or a snapshot explains none.
+//! Checks rejected calls whose log position is unknown or cannot be trusted.
+//!
+//! Some state in the call's index window must justify the error. A restart, a lagging member or a snapshot is no
+//! justification.
 
 use super::evidence::{Call, Evidence, describe};
 use super::expiry;
@@ -12,20 +14,22 @@ use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// Refusals by the indices between which something must explain them.
+/// Checks that each rejection without a trusted log position is justified by some state in the call's index window.
 #[derive(Default)]
 pub(super) struct Windows {
     refusals: BTreeMap<u64, Refusal>,
+    /// Calls by the first index of their window.
     opening: BTreeMap<u64, Vec<u64>>,
+    /// Calls by the last index of their window.
     closing: BTreeMap<u64, Vec<u64>>,
-    /// Refusals whose window is open and that nothing has explained yet.
+    /// Rejected calls whose window is open and that no state has justified yet.
     waiting: BTreeMap<u64, Refusal>,
-    /// Auth changes, and tokens that had ended, when the waiting were last looked at.
+    /// Auth generation and number of invalidated tokens when the pending rejections were last checked.
     seen: (u64, u64),
 }
 
 impl Windows {
-    /// Collects the refusals; those with a text that nobody knows are doubts at once.
+    /// Collects the rejected calls. An error text that the model does not know is reported as undecided.
     pub(super) fn of(evidence: &Evidence<'_>, findings: &mut Findings) -> Windows {
         let mut windows = Windows::default();
         for call in evidence.run.calls.values() {
@@ -60,10 +64,10 @@ impl Windows {
             }
             let trusts_view = refusal != Refusal::InvalidToken;
             if call.served.is_some() && trusts_view && !is_login {
-                continue; // `Views` judges it at that index.
+                continue; // The check of view reads covers it at that index.
             }
             let window = evidence.bounds.window(call.number);
-            // A local read may come from a look-up without a barrier. A member that lags must not call a token invalid for that.
+            // A serializable read may use a stale state. An invalid-token error may not: lag does not justify it.
             let low = if call.is_serializable() && trusts_view {
                 window.local_low.max(window.floor)
             } else {
@@ -80,7 +84,7 @@ impl Windows {
         windows
     }
 
-    /// Opens, tries and closes windows at the given indices, whose last one is the model's.
+    /// Opens, checks and closes the windows at `indices`. The model holds the state at the last of these indices.
     pub(super) fn look(
         &mut self,
         pass: &Pass<'_>,
@@ -98,13 +102,14 @@ impl Windows {
             self.waiting.insert(*call, refusal);
             to_try.insert(*call);
         }
-        // Only an auth change or the end of a token can explain what the state before it did not.
+        // Only an auth change or an invalidated token can justify an error that the previous state did not.
         let now = (generation, pass.model.tokens_ended());
         if now != self.seen {
             self.seen = now;
             to_try.extend(self.waiting.keys());
         }
-        // But a lock or an election is refused for whatever refuses a write, such as the end of a lease.
+        // Lock and election calls are the exception. They fail for any reason that fails a write, such as an expired
+        // lease.
         let writes = |call: &&u64| pass.evidence.run.call(**call).op.place().is_some();
         to_try.extend(self.waiting.keys().filter(writes));
         for call in to_try {
@@ -120,14 +125,14 @@ impl Windows {
     }
 }
 
-/// Whether the state here explains the refusal.
+/// Whether the current model state justifies `refusal`.
 fn explains(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal) -> bool {
     let model = &pass.model;
     if let Op::Login { user, password } = call.op {
         return match refusal {
             Refusal::AuthFailed => !model.accounts().is_password(user, password),
             Refusal::NotEnabled => !model.accounts().is_enabled(),
-            // Said only to whoever knows the password.
+            // This error is returned only if the password is correct.
             Refusal::VerifyOnly => {
                 let signed = pass.evidence.history.header.signed.as_ref();
                 signed.is_some_and(|signed| signed.verify_only.contains(&call.member))
@@ -137,12 +142,11 @@ fn explains(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal) -> bool {
         };
     }
     match refusal {
-        // A token that died stays dead, and one that was never given was never good.
+        // The token has been invalidated, which is permanent, or was never issued.
         Refusal::InvalidToken => call.token.is_some_and(|login| !model.is_alive(login)),
-        // Whoever waits for a lock and is deleted meanwhile has no right to it any more; how good the token was matters to
-        // new calls.
+        // A lock waiter whose user is deleted loses the permission. The token's validity matters only for new calls.
         Refusal::PermissionDenied if call.op.place().is_some() && is_gone(pass, call) => true,
-        // A token is ignored while authentication is off, so its bearer waits as an anonymous caller.
+        // A token is ignored while auth is disabled, so its holder waits as an anonymous caller.
         Refusal::UserEmpty
             if call.op.place().is_some()
                 && call.token.is_some_and(|login| !model.is_alive(login)) =>
@@ -156,13 +160,13 @@ fn explains(pass: &Pass<'_>, call: &Call<'_>, refusal: Refusal) -> bool {
     }
 }
 
-/// Whether there is no user of the name for which the call's token was given.
+/// Whether the user named by the call's credential does not exist.
 fn is_gone(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let user = pass.evidence.run.user_of(call);
     !user.is_empty() && pass.model.accounts().user(user).is_none()
 }
 
-/// Why a token should not have been called invalid: most often the member lagged and did not wait for the login.
+/// Explains why a token should have been accepted. Usually the member was lagging and did not wait for the login entry.
 fn good_token(pass: &Pass<'_>, call: &Call<'_>, login: u64) -> String {
     let good = format!("the token of login {login} was good all the time");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {

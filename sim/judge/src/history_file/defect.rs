@@ -1,6 +1,6 @@
-//! What is wrong with a line, before anybody knows of which file it is.
+//! Errors in a single line, before the file name and line number are attached.
 
-/// What is wrong with a line, and where in it.
+/// An error in one line of a history file.
 pub(super) enum Defect {
     Here { column: usize, what: String },
     TooNew { version: u64 },
@@ -12,15 +12,17 @@ impl Defect {
         Defect::Here { column: 1, what }
     }
 
-    /// At the value of a field of the line, which is known to be JSON.
+    /// Returns an error located at the value of `field`. `line` must be valid JSON.
     pub(super) fn at_field(line: &str, field: &str, what: String) -> Defect {
         let column = column_of(line, field).unwrap_or(1);
         Defect::Here { column, what }
     }
 }
 
-/// Where the value of a field begins, in bytes from 1. Within a text each quote has a backslash before it, so the name in
-/// quotes is either a text of its own or, with a colon behind it, a field.
+/// Returns the byte column, starting at 1, at which the value of `field` begins.
+///
+/// Quotes inside a JSON string are escaped, so a match of the quoted name is either a whole string or, if a colon
+/// follows, a field name.
 pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
     let name = format!("\"{field}\"");
     line.match_indices(&name).find_map(|(at, name)| {
@@ -31,7 +33,7 @@ pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
 
 impl From<serde_json::Error> for Defect {
     fn from(cause: serde_json::Error) -> Defect {
-        // The parser sees one line at a time, so the line in its own message is always 1 and would mislead.
+        // The parser sees one line at a time, so the line number in its message is always 1 and would mislead.
         let text = cause.to_string();
         let place = format!(" at line {} column {}", cause.line(), cause.column());
         let what = text.strip_suffix(&place).unwrap_or(&text).to_owned();

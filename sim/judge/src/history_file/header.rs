@@ -1,24 +1,25 @@
-//! The first line of a file.
+//! Parses and validates the header line of a history file.
 
 use super::defect::Defect;
 use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
 use serde::Deserialize;
 
-/// Most members that a history speaks of; far above any cluster.
+/// Maximum number of members in a history. It is far above the size of any real cluster.
 pub const MEMBERS_MAX: u64 = 1_000;
 
-/// Drift of a clock that stands still, millionths.
+/// Exclusive upper bound of clock drift, in parts per million. A clock that is this slow stands still.
 const DRIFT_PPM_MAX: u64 = 1_000_000;
 
-/// What somebody who knows more than the format has against a header: the field, and why.
+/// An additional check of a header, supplied by the caller. To reject the header, it returns the offending field and
+/// the reason.
 pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
 
-/// Reads the line. `object` says what a caller who knows more has against a header: the field, and why.
+/// Parses the header line and validates it, also with the caller's check `object`.
 ///
 /// # Errors
-/// The first value that cannot be, with its place.
+/// Returns an error with the position of the first invalid value.
 pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect> {
-    /// What every version's header has; a newer one may have more.
+    /// Fields that the header has in every format version. A newer version may have more.
     #[derive(Deserialize)]
     struct Introduction {
         format: String,
@@ -49,9 +50,9 @@ pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect
     }
 }
 
-/// A field that no run can have, and why.
+/// Returns the first field with a value that no run can have, and the reason.
 fn wrong(header: &Header) -> Option<(&'static str, String)> {
-    // It is printed to terminals.
+    // The name is printed to terminals.
     if header.scenario.chars().any(char::is_control) {
         let problem = "a control character stands in it".to_owned();
         return Some(("scenario", problem));

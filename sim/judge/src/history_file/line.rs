@@ -1,5 +1,7 @@
-//! One event as it stands in a line of the file. The fields of every kind are read straight into their places: to find
-//! the kind first and the fields afterwards would mean to store each line once more, and would lose the columns.
+//! Deserialises one event line of a history file.
+//!
+//! The fields of all event kinds are read directly into one struct. Finding the kind first and the fields afterwards
+//! would buffer each line again and lose the column numbers.
 
 use crate::record::{
     Applied, Event, Failure, Installed, LeaseNote, Messages, Op, Outcome, Signed, TokenNote, What,
@@ -7,7 +9,7 @@ use crate::record::{
 use crate::text::Text;
 use serde::Deserialize;
 
-/// The `event` of a line.
+/// Value of a line's `event` field.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Kind {
@@ -32,7 +34,7 @@ enum Kind {
     Over,
 }
 
-/// Every field that some kind of event has.
+/// An event line as parsed, with the fields of all event kinds.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Line {
@@ -74,7 +76,7 @@ pub(super) struct Line {
     failure: Option<Box<Failure>>,
 }
 
-/// The field's value, or the sentence that it is missing.
+/// Takes the value of a required field, or returns an error message if it is missing.
 fn need<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
     field
         .take()
@@ -82,10 +84,11 @@ fn need<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
 }
 
 impl Line {
-    /// The event.
+    /// Converts the line to an event.
     ///
     /// # Errors
-    /// A field that this kind of event needs and the line lacks, or one that it does not have.
+    /// Returns an error if the line lacks a field that its kind of event requires, or has a field that does not belong
+    /// to it.
     pub(super) fn into_event(mut self) -> Result<Event, String> {
         let at_us = self.at_us;
         let what = self.take_what()?;
@@ -223,7 +226,7 @@ impl Line {
         })
     }
 
-    /// A field that the event's kind did not take.
+    /// Returns the name of a field that is set but was not consumed by the event's kind.
     fn left_over(&self) -> Option<&'static str> {
         let fields = [
             ("call", self.call.is_some()),

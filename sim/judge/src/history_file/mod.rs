@@ -1,6 +1,8 @@
-//! Histories as files: JSON lines, the header first, then one event a line, at last the number of events: so a file that
-//! was cut between two lines is not taken for a shorter history. A file is outside input, so every defect is
-//! an error that says where it is and what is wrong; nothing is repaired and nothing is skipped.
+//! Reads and writes history files.
+//!
+//! The format is JSON lines: a header, one line per event, and a trailer with the number of events. The trailer
+//! prevents a file that was truncated between two lines from passing as a shorter history. Files are untrusted input:
+//! every defect is an error with its position, and nothing is repaired or skipped.
 
 mod defect;
 mod header;
@@ -28,66 +30,67 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// Longest line in bytes: ten times the largest request that a server takes.
+/// Maximum length of a line, in bytes. It is ten times the largest request that a server accepts.
 pub const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Most events in a file: some two million calls, and some two gigabytes of memory.
+/// Maximum number of events in a file. It allows about two million calls, which need about 2 GB of memory.
 pub const EVENTS_MAX: usize = 10_000_000;
 
-/// Why a history could not be read or written.
+/// Error from reading or writing a history file.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// The file system refused.
+    /// An I/O operation on the file failed.
     #[error("{}: {cause}", file.display())]
     Io {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// What it said.
+        /// The underlying I/O error.
         cause: io::Error,
     },
-    /// The file holds nothing.
+    /// The file is empty.
     #[error("{}:1:1: the file is empty; a history begins with a header line", file.display())]
     Empty {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
     },
-    /// The header says a version that this program does not know.
+    /// The file has a newer format version than this program supports.
     #[error(
         "{}:1:1: the file has format version {version}, this program reads up to {FORMAT_VERSION}",
         file.display()
     )]
     TooNew {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// The file's version.
+        /// Format version in the file's header.
         version: u64,
     },
-    /// The file is not a history.
+    /// The file is not a valid history.
     #[error("{}:{line}:{column}: {what}", file.display())]
     Malformed {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// Line, from 1.
+        /// Line number, starting at 1.
         line: usize,
-        /// Byte in the line, from 1.
+        /// Byte position in the line, starting at 1.
         column: usize,
-        /// What is wrong.
+        /// Description of the defect.
         what: String,
     },
 }
 
-/// Reads a history.
+/// Reads a history from a file.
 ///
 /// # Errors
-/// [`HistoryError`], for the first defect in the file. Times that decrease and answers without a question are defects.
+/// Returns a [`HistoryError`] for the first defect in the file. Decreasing timestamps and responses without a request
+/// are defects.
 pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     load_history_unless(path, &|_| None)
 }
 
-/// Reads a history, unless there is an objection to its header.
+/// Reads a history from a file, unless the check `object` rejects its header.
 ///
 /// # Errors
-/// As [`load_history`]; an objection is one more defect, at its field.
+/// Returns the errors of [`load_history`]. A rejected header is reported as a defect at the offending field.
 pub fn load_history_unless(
     path: impl AsRef<Path>,
     object: HeaderCheck<'_>,
@@ -97,10 +100,10 @@ pub fn load_history_unless(
     load_history_from(path, BufReader::new(input), object)
 }
 
-/// Reads a history that somebody has opened already. `file` is what errors call it.
+/// Reads a history from an open reader. `file` is the name used in error messages.
 ///
 /// # Errors
-/// As [`load_history_unless`].
+/// Returns the errors of [`load_history_unless`].
 pub fn load_history_from(
     file: &Path,
     input: impl BufRead,
@@ -116,7 +119,7 @@ pub fn load_history_from(
         let file = file.to_owned();
         return Err(HistoryError::Empty { file });
     };
-    // Some programs put a mark before the first letter.
+    // Some programs write a byte order mark.
     let first = first.strip_prefix('\u{feff}').unwrap_or(first);
     let header = header::read(first, object).map_err(|defect| lines.error(defect))?;
     let mut sequence = Sequence::new(&header);
@@ -153,10 +156,10 @@ pub fn load_history_from(
     Ok(History { header, events })
 }
 
-/// Writes a history, in place of what the file held.
+/// Writes a history to a file, replacing the file's contents.
 ///
 /// # Errors
-/// [`HistoryError::Io`].
+/// Returns [`HistoryError::Io`] if the file cannot be written.
 pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
     let path = path.as_ref();
     let write = || -> io::Result<()> {
@@ -175,11 +178,11 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
     write().map_err(|cause| io_error(path, cause))
 }
 
-/// The last line.
+/// Last line of a history file.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct End {
-    /// How many events stand before it.
+    /// Number of events in the file.
     end: usize,
 }
 
@@ -188,12 +191,12 @@ pub(crate) fn io_error(path: &Path, cause: io::Error) -> HistoryError {
     HistoryError::Io { file, cause }
 }
 
-/// The lines of a file, each of which must be whole.
+/// Reads the lines of a file, and rejects any line that is incomplete.
 struct Lines<'a, R> {
     file: &'a Path,
     input: R,
     number: usize,
-    /// The last one, whose memory the next one takes over.
+    /// Buffer of the current line, reused for the next one.
     line: Vec<u8>,
 }
 
@@ -214,7 +217,7 @@ impl<R: BufRead> Lines<'_, R> {
             .map_err(|defect| error(self.file, self.number, defect))
     }
 
-    /// Checks the last line: it says `said` events, there were `seen`, and nothing may follow.
+    /// Checks that the trailer's count `said` equals the number of events `seen`, and that no line follows the trailer.
     fn end(&mut self, said: usize, seen: usize) -> Result<(), HistoryError> {
         if said != seen {
             let what = format!("the file says that it has {said} events, but it has {seen}");
@@ -231,7 +234,7 @@ impl<R: BufRead> Lines<'_, R> {
     }
 }
 
-/// The text of a line that ends.
+/// Decodes a non-empty, newline-terminated line, and returns it without the newline.
 fn whole(bytes: &[u8]) -> Result<&str, Defect> {
     let ends = bytes.last() == Some(&b'\n');
     if bytes.len() == LINE_BYTES_MAX && !ends {
@@ -243,7 +246,7 @@ fn whole(bytes: &[u8]) -> Result<&str, Defect> {
         what: "the file ends within this line: it was cut off".to_owned(),
     };
     let line = std::str::from_utf8(bytes).map_err(|cause| match cause.error_len() {
-        // The beginning of a character.
+        // The input ends inside a multi-byte character.
         None => cut(),
         Some(_) => Defect::Here {
             column: cause.valid_up_to() + 1,

@@ -1,11 +1,12 @@
-//! A recorded history, damaged in every way that a file gets damaged: cut, swapped, doubled, with lost lines and flipped
-//! bits. Whatever was done to its order is an error with its place, and nothing makes the reader or the judge panic.
+//! Tests that damage a recorded history: truncation, swapped, duplicated and lost lines, and flipped bits. Damage to
+//! the order of events must give an error with a position, and no damage may make the reader or the checker panic.
 
 use super::*;
 use crate::judgement::verdict_of;
 use crate::verdict::VerdictKind;
 
-/// The history of a short run of one member, set up with auth, as the simulator wrote it: one client logs in, puts and gets.
+/// Returns the simulator's history of a short single-member run with auth enabled, in which one client logs in, puts
+/// and gets.
 fn recorded() -> Vec<u8> {
     let bytes = include_bytes!("testdata/short.jsonl").to_vec();
     let history = load_history_from(Path::new("h"), bytes.as_slice(), &|_| None).unwrap();
@@ -13,7 +14,7 @@ fn recorded() -> Vec<u8> {
     bytes
 }
 
-/// Reads the file; an error must name its line and column.
+/// Loads a history from `bytes`. On an error, asserts that it has a line and a column, and returns `None`.
 fn reads(bytes: &[u8]) -> Option<History> {
     match load_history_from(Path::new("h"), bytes, &|_| None) {
         Ok(history) => Some(history),
@@ -34,7 +35,7 @@ fn lines(bytes: &[u8]) -> Vec<&[u8]> {
     bytes.split_inclusive(|byte| *byte == b'\n').collect()
 }
 
-/// The time that a line says.
+/// Returns the `at_us` field of a line, if it has one.
 fn time(line: &[u8]) -> Option<u64> {
     let value: serde_json::Value = serde_json::from_slice(line).unwrap();
     value.get("at_us").and_then(serde_json::Value::as_u64)
@@ -61,11 +62,11 @@ fn a_file_with_swapped_lines_is_refused_where_their_times_differ() {
             let mut swapped = right.clone();
             swapped.swap(one, other);
             let read = reads(&swapped.concat());
-            // Events of one moment may stand in any order that makes sense.
+            // Events with the same timestamp may appear in any consistent order.
             let may_be_right = time(right[one]).is_some() && time(right[one]) == time(right[other]);
             assert!(read.is_none() || may_be_right, "lines {one} and {other}");
             if let Some(history) = &read {
-                // What is left to the judge is whether the cluster did right.
+                // A history that the reader accepts must also be well-formed for the checker.
                 assert!(
                     crate::judgement::is_sound(history),
                     "lines {one} and {other}"

@@ -1,4 +1,4 @@
-//! Tests of the reader: right files come back as they were, and each defect is named with its place.
+//! Tests of the history reader: valid files round-trip, and each defect is reported with its position.
 
 use super::defect::column_of;
 use super::*;
@@ -17,7 +17,7 @@ const RETURN: &str =
 const NO_HEADER: &str = ":1:1: this is no header, so the file is none of Gatehouse's histories; those of other systems are \
                          read as EDN or as Jepsen's log (docs/histories.md)";
 
-/// Reads `bytes` as a file and gives the error's text after the file's name.
+/// Loads `bytes` from a file, and returns the error message without the file name.
 fn error(bytes: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
@@ -321,7 +321,7 @@ fn header_values_that_cannot_be_are_refused() {
     for (fields, expected) in rows {
         let header = HEADER.replace(r#""bug":null"#, fields);
         let text = error(format!("{header}\n").as_bytes());
-        // The column is that of the value.
+        // The error points at the field's value.
         let field = expected.split(':').next().unwrap();
         let name = format!("\"{field}\":");
         let value = header.find(&name).unwrap() + name.len();
@@ -398,7 +398,7 @@ fn a_bad_line_is_named() {
     assert!(text.contains("unknown variant `auth-explode`"), "{text}");
 }
 
-/// An event at 7 µs, in the file's words.
+/// Returns the JSON line of an event at 7 µs.
 fn event(text: &str) -> String {
     format!(r#"{{"at_us":7,"event":{text}}}"#)
 }
@@ -437,7 +437,7 @@ fn fields_that_an_event_does_not_have_are_refused() {
     }
 }
 
-/// Claims that the last line is refused, where its field's value begins.
+/// Asserts that the last line is rejected with `expected`, at the column of the value of `field`.
 #[track_caller]
 fn refused(lines: &[&str], field: &str, expected: &str) {
     let last = lines.last().unwrap();

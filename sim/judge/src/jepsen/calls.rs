@@ -1,28 +1,28 @@
-//! Which event ends which call: a process waits for the end of one before it begins another.
+//! Pairs each invocation with its completion. A process has at most one call in progress.
 
 use super::event::{Event, Stage};
 use super::flaw::Flaw;
 use crate::linearizability::{History, Model, Pending};
 use std::collections::BTreeMap;
 
-/// What a call's last event says of it.
+/// Result of a call, according to its completion event.
 pub(super) enum End<A> {
-    /// The client was told this.
+    /// The call returned this response.
     Answer(A),
-    /// It was not done.
+    /// The call definitely had no effect.
     Withdrawn,
 }
 
-/// How events become the calls and answers of a model.
+/// Converts Jepsen events to the calls and responses of a model.
 pub(super) trait Language<M: Model> {
-    /// What is asked for by an event that begins a call.
+    /// Converts an `:invoke` event to a call.
     fn call(&self, event: &Event<'_>) -> Result<M::Call, Flaw>;
 
-    /// What is told by an event that ends it, and is not `:info`.
+    /// Converts the `:ok` or `:fail` event `ended`, which completes the invocation `begun`.
     fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<M::Answer>, Flaw>;
 }
 
-/// Puts the events together. `text` is what they were read from.
+/// Builds a history from the events, which were parsed from `text`.
 pub(super) fn history<M: Model>(
     text: &str,
     events: &[Event<'_>],
@@ -75,16 +75,16 @@ pub(super) fn history<M: Model>(
     Ok(history)
 }
 
-/// Numbers of lines, which are better known to readers than numbers of events.
+/// Maps byte offsets to line numbers, which help a reader more than event numbers do.
 struct Lines<'t> {
     text: &'t str,
-    /// A byte, and the line in which it stands.
+    /// Byte offset of the last lookup. `line` is its line number.
     at: usize,
     line: u64,
 }
 
 impl<'t> Lines<'t> {
-    /// Nothing if two events begin in one line.
+    /// Creates a counter, or returns `None` if two events start on the same line.
     fn of(text: &'t str, events: &[Event<'_>]) -> Option<Lines<'t>> {
         let share = |pair: &[Event<'_>]| !text[pair[0].at..pair[1].at].contains('\n');
         let (at, line) = (0, 1);
@@ -92,7 +92,7 @@ impl<'t> Lines<'t> {
         (!events.windows(2).any(share)).then_some(lines)
     }
 
-    /// The line of a byte, which is not before the last one that was asked for.
+    /// Returns the line number of a byte offset. Offsets must not decrease between calls.
     fn line_of(&mut self, at: usize) -> u64 {
         let passed = self.text[self.at..at].bytes();
         let ends = passed.filter(|byte| *byte == b'\n').count();

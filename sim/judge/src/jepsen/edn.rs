@@ -1,25 +1,27 @@
-//! EDN, Clojure's way to write data, as far as histories need it. It is read here and not by a library because each value must
-//! know where it stands, so that whoever wrote a wrong one finds it, and because no file may nest so deep that the stack ends.
+//! Parser for the subset of EDN, Clojure's data notation, that histories need.
+//!
+//! A library is not used for two reasons: each value must carry its position for error messages, and nesting must be
+//! limited so that no file can overflow the stack.
 
 use super::flaw::Flaw;
 use std::borrow::Cow;
 
-/// How deep forms may stand within each other; events need three or four.
+/// Maximum nesting depth of forms. Events need three or four levels.
 const DEPTH_MAX: usize = 100;
 
-/// A value, and the byte at which it begins.
+/// An EDN value and the byte offset at which it starts.
 #[derive(Debug)]
 pub(super) struct Form<'t> {
     pub(super) at: usize,
     pub(super) kind: Kind<'t>,
 }
 
-/// What there is.
+/// Type and content of an EDN value.
 #[derive(Debug)]
 pub(super) enum Kind<'t> {
-    /// A number, a keyword, a symbol, a character, `nil`.
+    /// A number, keyword, symbol, character or `nil`.
     Word(&'t str),
-    /// A text in quotes.
+    /// A quoted string.
     Text(Cow<'t, str>),
     /// A vector or a list.
     List(Vec<Form<'t>>),
@@ -28,7 +30,7 @@ pub(super) enum Kind<'t> {
 }
 
 impl Form<'_> {
-    /// The same text for equal values, and another one for others.
+    /// Returns a canonical text of the value. Two values have the same text exactly if they are equal.
     pub(super) fn canonical(&self) -> Cow<'_, str> {
         let sorted = |mut parts: Vec<String>| {
             parts.sort_unstable();
@@ -52,13 +54,13 @@ impl Form<'_> {
         }
     }
 
-    /// Whether it is `nil`.
+    /// Returns whether the value is `nil`.
     pub(super) fn is_nil(&self) -> bool {
         matches!(self.kind, Kind::Word("nil"))
     }
 }
 
-/// `3` for `3N` and `+3`, which are the same number.
+/// Normalises an integer, so that `3N` and `+3` become `3`. Returns any other word unchanged.
 fn plain_number(word: &str) -> &str {
     let digits = word.strip_suffix('N').unwrap_or(word);
     let digits = digits.strip_prefix('+').unwrap_or(digits);
@@ -69,25 +71,25 @@ fn plain_number(word: &str) -> &str {
     if is_number(digits) { digits } else { word }
 }
 
-/// Reads one form after the other.
+/// Parses EDN forms one after another.
 pub(super) struct Reader<'t> {
     text: &'t str,
     at: usize,
-    /// How many forms have begun and not ended.
+    /// Current nesting depth.
     depth: usize,
 }
 
 impl<'t> Reader<'t> {
-    /// From this byte of a text on.
+    /// Creates a reader that starts at byte offset `at` of `text`.
     pub(super) fn new(text: &'t str, at: usize) -> Reader<'t> {
         let depth = 0;
         Reader { text, at, depth }
     }
 
-    /// The next byte that is not space between forms, and where it stands.
+    /// Skips whitespace, comments and discarded forms, and returns the offset and value of the next byte.
     ///
     /// # Errors
-    /// A form that is to be left out (`#_`) and is none.
+    /// Returns an error if `#_` is not followed by a valid form.
     pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, Flaw> {
         loop {
             let rest = &self.text[self.at..];
@@ -104,15 +106,15 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Goes on behind a byte that [`peek`](Reader::peek) has shown.
+    /// Consumes the byte that [`peek`](Reader::peek) returned.
     pub(super) fn skip_one(&mut self) {
         self.at += 1;
     }
 
-    /// The next form.
+    /// Parses the next form.
     ///
     /// # Errors
-    /// What is wrong with it, or that there is none.
+    /// Returns an error if the form is missing, malformed or nested too deeply.
     pub(super) fn form(&mut self) -> Result<Form<'t>, Flaw> {
         if self.depth == DEPTH_MAX {
             let what = format!("more than {DEPTH_MAX} values within each other");
@@ -143,7 +145,7 @@ impl<'t> Reader<'t> {
                 self.quoted(at)?
             }
             b'#' if !self.text[at..].starts_with("##") => {
-                // A tag says what the next value is; what it holds is all that counts here.
+                // Skip the tag: only the tagged value matters here.
                 self.word();
                 return self.form();
             }
@@ -152,7 +154,7 @@ impl<'t> Reader<'t> {
         Ok(Form { at, kind })
     }
 
-    /// Everything up to a closing bracket, after an opening one of so many bytes.
+    /// Parses the forms up to the closing bracket `close`. `open` is the length of the opening delimiter in bytes.
     fn all_until(&mut self, close: u8, open: usize) -> Result<Vec<Form<'t>>, Flaw> {
         let begin = self.at;
         self.at += open;
@@ -182,7 +184,7 @@ impl<'t> Reader<'t> {
         Ok(Kind::Map(pairs))
     }
 
-    /// A text in quotes, of which the first is the next byte.
+    /// Parses a quoted string. The next byte must be its opening quote.
     fn quoted(&mut self, at: usize) -> Result<Kind<'t>, Flaw> {
         self.at += 1;
         let begin = self.at;
@@ -231,11 +233,11 @@ impl<'t> Reader<'t> {
         Err(Flaw::unclosed(at))
     }
 
-    /// The letters up to the next space or bracket; at least one.
+    /// Consumes the characters up to the next whitespace or delimiter, and at least one.
     fn word(&mut self) -> &'t str {
         let rest = &self.text[self.at..];
         let ends = |letter: char| letter.is_whitespace() || ",;\"()[]{}".contains(letter);
-        // A backslash and any letter are a character.
+        // A character literal is a backslash followed by any character, even a delimiter.
         let first = if rest.starts_with('\\') { 2 } else { 1 };
         let mut letters = rest.char_indices().skip(first);
         let end = letters.find(|(_, letter)| ends(*letter));

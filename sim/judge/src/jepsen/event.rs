@@ -1,41 +1,42 @@
-//! An event as both formats have it: which process begins or ends which call.
+//! A Jepsen event, in the form common to EDN and log input.
 
 use super::edn::{Form, Kind};
 use super::flaw::Flaw;
 use std::borrow::Cow;
 
-/// Which process begins or ends which call.
+/// The invocation or completion of a call by a process.
 #[derive(Debug)]
 pub(super) struct Event<'t> {
-    /// Where it begins.
+    /// Byte offset at which the event starts.
     pub(super) at: usize,
     pub(super) process: Cow<'t, str>,
     pub(super) stage: Stage,
-    /// What the process asks for, without the colon: `read`.
+    /// Name of the function (`:f`) without its colon, such as `read`.
     pub(super) f: Cow<'t, str>,
     pub(super) f_at: usize,
     pub(super) key: Option<Form<'t>>,
     pub(super) value: Option<Form<'t>>,
-    /// How often the register had been changed, if the value said so.
+    /// Number of times the register had been changed, if the value included a version.
     pub(super) version: Option<u64>,
-    /// The event's number in the history that it was taken from.
+    /// The event's `:index`, its position in the original history.
     pub(super) index: Option<u64>,
 }
 
-/// What the event says of the call.
+/// The `:type` of a Jepsen event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It begins.
+    /// The call was invoked.
     Invoke,
-    /// It was done.
+    /// The call succeeded.
     Ok,
-    /// It was certainly not done.
+    /// The call definitely had no effect.
     Fail,
-    /// Nobody knows whether it was, or ever will be, done.
+    /// The outcome is unknown: the call may have taken effect, may do so later, or never.
     Info,
 }
 
-/// A keyword, a symbol, a number or a text, without the keyword's colon.
+/// Returns the text of a keyword (without its colon), symbol, number or string. `of` names the field in the error
+/// message.
 pub(super) fn name<'t>(form: Form<'t>, of: &str) -> Result<Cow<'t, str>, Flaw> {
     match form.kind {
         Kind::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
@@ -45,7 +46,7 @@ pub(super) fn name<'t>(form: Form<'t>, of: &str) -> Result<Cow<'t, str>, Flaw> {
 }
 
 impl Stage {
-    /// The stage that `:type` names.
+    /// Parses the value of `:type`.
     pub(super) fn of(form: Form<'_>) -> Result<Stage, Flaw> {
         let at = form.at;
         let name = name(form, ":type")?;
@@ -64,16 +65,16 @@ impl Stage {
 }
 
 impl<'t> Event<'t> {
-    /// What was written, or read.
+    /// Returns the event's `:value`, which was written or read.
     ///
     /// # Errors
-    /// That it does not say so.
+    /// Returns an error if the event has no `:value`.
     pub(super) fn told(&self) -> Result<&Form<'t>, Flaw> {
         let missing = || Flaw::new(self.at, "the event has no `:value`");
         self.value.as_ref().ok_or_else(missing)
     }
 
-    /// The event that a map describes; nothing for what Jepsen itself does to the system.
+    /// Parses an event from an EDN map. Returns `None` for an event of the nemesis.
     pub(super) fn of(form: Form<'t>) -> Result<Option<Event<'t>>, Flaw> {
         let at = form.at;
         let Kind::Map(pairs) = form.kind else {
@@ -113,7 +114,7 @@ impl<'t> Event<'t> {
     }
 }
 
-/// A text that is short enough for an error.
+/// Escapes a text and truncates it for use in an error message.
 pub(super) fn short(text: &str) -> String {
     const LETTERS_MAX: usize = 40;
     let mut letters = text.chars();

@@ -1,9 +1,9 @@
-//! What is wrong with a text, and where in it, before anybody knows of which file it is.
+//! Errors in a Jepsen history, before the file name is attached.
 
 use crate::history_file::HistoryError;
 use std::path::Path;
 
-/// What is wrong, and at which byte.
+/// An error message and the byte offset to which it refers.
 #[derive(Debug)]
 pub(super) struct Flaw {
     at: usize,
@@ -16,12 +16,12 @@ impl Flaw {
         Flaw { at, what }
     }
 
-    /// Of something that begins here and never ends.
+    /// Returns the error for a bracket or string that opens at `at` and is never closed.
     pub(super) fn unclosed(at: usize) -> Flaw {
         Flaw::new(at, "what begins here is never closed: the file was cut off")
     }
 
-    /// The same with file, line and column.
+    /// Converts the error to a [`HistoryError`] with the file name, line and column.
     pub(super) fn of_file(self, file: &Path, text: &str) -> HistoryError {
         let before = &text.as_bytes()[..self.at.min(text.len())];
         let line_begin = before

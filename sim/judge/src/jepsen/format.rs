@@ -1,41 +1,41 @@
-//! The forms in which Jepsen writes events, and how they are told from each other.
+//! Jepsen's history formats and their detection.
 
 use super::edn::Reader;
 use super::event::Event;
 use super::flaw::Flaw;
 use super::log;
 
-/// The form of a history.
+/// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Maps, one after the other or in a vector.
+    /// EDN maps, either in sequence or in a vector.
     Edn,
-    /// Lines of a log.
+    /// Lines of a Jepsen log.
     Log,
 }
 
 impl Format {
-    /// The form that the beginning of a text shows; none if it is something else.
+    /// Detects the format from the start of a text. Returns `None` if it is neither EDN nor a Jepsen log.
     pub fn of(text: &str) -> Option<Format> {
         let begins_log = |line: &str| line.contains(log::LOGGER);
         if text.lines().take(LINES_SEEN).any(begins_log) {
             return Some(Format::Log);
         }
         let (at, byte) = Reader::new(text, 0).peek().ok()??;
-        // A map of JSON begins with a name in quotes.
+        // A JSON object starts with a quoted name, which distinguishes it from an EDN map.
         let mut letters = text[at..].chars().filter(|letter| !letter.is_whitespace());
         let second = letters.nth(1);
         let is_edn = match byte {
             b'{' => matches!(second, Some(':' | '}')),
             b'[' | b'(' => matches!(second, Some('{' | '#' | ';' | ']' | ')')),
-            // `#jepsen.history.Op{`
+            // A tagged map, such as `#jepsen.history.Op{`.
             b'#' => second.is_some_and(|letter| letter.is_ascii_alphabetic()),
             _ => false,
         };
         is_edn.then_some(Format::Edn)
     }
 
-    /// What people call it.
+    /// Returns the format's name for display.
     pub fn name(self) -> &'static str {
         match self {
             Format::Edn => "EDN",
@@ -43,7 +43,7 @@ impl Format {
         }
     }
 
-    /// The events of a text of this form.
+    /// Parses the events of a text in this format.
     pub(super) fn events(self, text: &str) -> Result<Vec<Event<'_>>, Flaw> {
         match self {
             Format::Edn => edn_events(text),
@@ -52,13 +52,13 @@ impl Format {
     }
 }
 
-/// In how many of its first lines a log must show what it is: others may have been logged before.
+/// Number of leading lines that are searched for a Jepsen log line. Other log output may come first.
 const LINES_SEEN: usize = 100;
 
 fn edn_events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
     let mut reader = Reader::new(text, 0);
     let mut events = Vec::new();
-    // Where the list begins that holds the events, and what ends it.
+    // Start offset and closing bracket of the list that holds the events, if there is one.
     let mut list: Option<(usize, u8)> = None;
     while let Some((at, byte)) = reader.peek()? {
         match (byte, list) {

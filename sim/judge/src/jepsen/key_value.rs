@@ -1,4 +1,4 @@
-//! `:get`, `:put` and `:append` as calls to a key-value store.
+//! Decodes `:get`, `:put` and `:append` events as calls to a key-value store.
 
 use super::calls::{End, Language};
 use super::edn::{Form, Kind};
@@ -7,7 +7,7 @@ use super::flaw::Flaw;
 use super::keys::key;
 use crate::objects::{Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
 
-/// What a history says of a key-value store.
+/// Decodes the events of a key-value store.
 pub(super) struct KeyValues;
 
 impl Language<KeyValue> for KeyValues {
@@ -32,7 +32,7 @@ impl Language<KeyValue> for KeyValues {
     }
 }
 
-/// The value's text; the empty one for `nil`, which is how some stores tell of a key that they do not have.
+/// Converts a value to its text. `nil`, which some stores return for a missing key, becomes the empty text.
 fn content(form: &Form<'_>) -> Content {
     match &form.kind {
         _ if form.is_nil() => Content::default(),

@@ -1,11 +1,13 @@
-//! Which register or key an event is about. It says so itself in `:key`, or, where Jepsen has tried many objects at once
-//! (`jepsen.independent`), by a value that is a pair: the key, and what the value would be otherwise.
+//! Finds the register or key to which an event refers.
+//!
+//! The key is either in `:key` or, for tests of many objects at once (`jepsen.independent`), the first element of a
+//! `[key value]` pair in `:value`.
 
 use super::edn::{Form, Kind};
 use super::event::{Event, Stage};
 use crate::text::Text;
 
-/// Takes every value apart into key and value, if all of them are pairs.
+/// Splits every event's value into a key and a value, if all values are such pairs.
 pub(super) fn take_apart(events: &mut [Event<'_>]) {
     if events.is_empty() || !events.iter().all(is_keyed) {
         return;
@@ -19,8 +21,10 @@ pub(super) fn take_apart(events: &mut [Event<'_>]) {
     }
 }
 
-/// Whether the event's value can be a key and a value. A compare and set has a pair anyway, so with a key it has a pair in
-/// a pair. How a call ended that was not done is often all that is said of it.
+/// Returns whether the event's value can be a `[key value]` pair.
+///
+/// The value of a compare-and-set is already a pair, so with a key it is a nested pair. `:fail` and `:info` events
+/// often have no usable value.
 fn is_keyed(event: &Event<'_>) -> bool {
     let says_little = matches!(event.stage, Stage::Fail | Stage::Info);
     match event.value.as_ref().and_then(pair) {
@@ -39,7 +43,7 @@ fn pair<'f, 't>(form: &'f Form<'t>) -> Option<&'f [Form<'t>; 2]> {
     }
 }
 
-/// The event's key as the models have it; the empty text for the one object that there is.
+/// Returns the event's key for the models, or the empty text if the history has only one object.
 pub(super) fn key(event: &Event<'_>) -> Text {
     match &event.key {
         Some(Form {

@@ -1,17 +1,17 @@
-//! The lines that Jepsen logs while it runs: `INFO  jepsen.util - 3 :invoke :write 4`, with tabs between the last words. What other
-//! parts of Jepsen log between them says nothing of any call.
+//! Parses Jepsen's log lines, such as `INFO  jepsen.util - 3 :invoke :write 4` (with tabs between the last words).
+//! Lines from other loggers are ignored.
 
 use super::edn::Reader;
 use super::event::{Event, Stage, name, short};
 use super::flaw::Flaw;
 
-/// What logs events.
+/// Name of the logger that writes the events.
 pub(super) const LOGGER: &str = "jepsen.util";
 
-/// How a line of a log says how much it matters.
+/// Log levels, by which the lines of other loggers are recognised.
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
-/// The events of a log.
+/// Parses all events of a log.
 pub(super) fn events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
     let mut events = Vec::new();
     let mut at = 0;
@@ -30,8 +30,7 @@ pub(super) fn events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
     Ok(events)
 }
 
-/// The event whose words begin at this byte and go on to the end of the text; nothing for what Jepsen itself does to the
-/// system.
+/// Parses the event in `text[begin..]`, and records `at` as its position. Returns `None` for an event of the nemesis.
 fn event(text: &str, begin: usize, at: usize) -> Result<Option<Event<'_>>, Flaw> {
     let mut reader = Reader::new(text, begin);
     let process = name(reader.form()?, "the process")?;
@@ -44,7 +43,7 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<Event<'_>>, Flaw>
         Some(_) => Some(reader.form()?),
         None => None,
     };
-    // With a reason behind it, a call was not refused for its value.
+    // A failure with a trailing reason was not caused by a failed comparison, so its value is dropped.
     let has_reason = stage == Stage::Fail && reader.peek()?.is_some();
     let value = value.filter(|_| !has_reason);
     Ok(Some(Event {

@@ -1,5 +1,5 @@
-//! Histories of other systems, as Jepsen writes them: EDN, one map an event, and the lines of its log. Many checkers' own
-//! examples have one of these forms.
+//! Reads histories of other systems in Jepsen's formats: EDN with one map per event, and Jepsen's log lines. The
+//! examples of many other checkers use one of these formats.
 //!
 //! ```
 //! use gatehouse_judge::jepsen::Recording;

@@ -1,24 +1,24 @@
-//! What the clients of a history called, as it is told by what they asked for.
+//! The types of object that a Jepsen history can describe, and their detection from the calls.
 
 use super::event::{Event, Stage};
 use super::flaw::Flaw;
 
-/// What the clients called.
+/// Type of the object that the clients called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
     /// A register with `:read` and `:write`.
     Register,
-    /// One that has `:cas` as well.
+    /// A register with `:read`, `:write` and `:cas`.
     CasRegister,
     /// A store with `:get`, `:put` and `:append`.
     KeyValue,
 }
 
 impl Object {
-    /// All of them.
+    /// All object types.
     pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
 
-    /// Its name on a command line.
+    /// Returns the object's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Object::Register => "register",
@@ -27,7 +27,7 @@ impl Object {
         }
     }
 
-    /// What can be asked of it.
+    /// Returns the functions (`:f`) that the object supports.
     fn functions(self) -> &'static [&'static str] {
         match self {
             Object::Register => &["read", "write"],
@@ -36,7 +36,7 @@ impl Object {
         }
     }
 
-    /// The first that has all that is asked for, or that has most of it.
+    /// Returns the first object type that supports the largest number of the events.
     pub(super) fn guess(events: &[Event<'_>]) -> Object {
         let unknown = |object: &Object| {
             let functions = object.functions();
@@ -47,10 +47,10 @@ impl Object {
         best.unwrap_or(Object::Register)
     }
 
-    /// Whether all that is asked for can be asked of it.
+    /// Checks that the object supports every invoked function.
     ///
     /// # Errors
-    /// The first call that cannot.
+    /// Returns an error for the first unsupported call.
     pub(super) fn takes(self, events: &[Event<'_>]) -> Result<(), Flaw> {
         let functions = self.functions();
         let is_foreign = |event: &&Event<'_>| {

@@ -1,4 +1,4 @@
-//! A history of another system, read and ready to be judged.
+//! Loads and checks a history recorded by another system.
 
 use super::calls::history;
 use super::flaw::Flaw;
@@ -15,14 +15,14 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
 use std::path::Path;
 
-/// Largest file, in bytes: some five million calls.
+/// Maximum file size in bytes. It allows about five million calls.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// A history of another system.
+/// A parsed Jepsen history that is ready to be checked.
 pub struct Recording {
-    /// The form that it has.
+    /// Format of the file.
     pub format: Format,
-    /// What it is judged as.
+    /// Type of the object against whose model the history is checked.
     pub object: Object,
     calls: Calls,
 }
@@ -34,10 +34,11 @@ enum Calls {
 }
 
 impl Recording {
-    /// Reads the history that `input` holds. Without an `object`, the calls tell what it is.
+    /// Reads a history from `input`. If `object` is `None`, the object type is inferred from the calls. `file` is the
+    /// name used in error messages.
     ///
     /// # Errors
-    /// The first defect, with its place in `file`, which is what errors call the input.
+    /// Returns an error if reading fails, or for the first defect, with its position.
     pub fn read(
         file: &Path,
         input: impl Read,
@@ -54,12 +55,12 @@ impl Recording {
             return Err(Flaw::new(0, what).of_file(file, ""));
         }
         let text = text(file, bytes)?;
-        // Some programs put a mark before the first letter.
+        // Some programs write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
         parse(text, object).map_err(|flaw| flaw.of_file(file, text))
     }
 
-    /// Judges it.
+    /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
         match &self.calls {
             Calls::Register(history) => check(&Register::default(), history),
@@ -68,7 +69,7 @@ impl Recording {
         }
     }
 
-    /// Judges it in one word, without an explanation.
+    /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
     pub fn judge_briefly(&self) -> VerdictKind {
         match &self.calls {
             Calls::Register(history) => check_briefly(&Register::default(), history, BUDGET),
@@ -79,7 +80,7 @@ impl Recording {
         }
     }
 
-    /// How many calls it has.
+    /// Returns the number of calls.
     pub fn len(&self) -> usize {
         match &self.calls {
             Calls::Register(history) => history.len(),
@@ -88,7 +89,7 @@ impl Recording {
         }
     }
 
-    /// Whether it has none.
+    /// Returns whether the history has no calls.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -115,7 +116,7 @@ fn parse(text: &str, object: Option<Object>) -> Result<Recording, Flaw> {
         Flaw::new(0, what)
     })?;
     let mut events = format.events(text)?;
-    // With keys as well, the version stands behind the key.
+    // If values have both a key and a version, the key comes first.
     let mut has_versions = versions::take_off(&mut events);
     if !has_versions {
         take_apart(&mut events);

@@ -1,4 +1,4 @@
-//! `:read`, `:write` and `:cas` as calls to registers.
+//! Decodes `:read`, `:write` and `:cas` events as calls to registers.
 
 use super::calls::{End, Language};
 use super::edn::{Form, Kind};
@@ -9,7 +9,7 @@ use super::keys::key;
 use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::text::Text;
 
-/// What a history of this form says of registers.
+/// Decodes the register events of a history in the given format.
 pub(super) struct Registers(pub(super) Format);
 
 impl Language<Register> for Registers {
@@ -32,7 +32,7 @@ impl Language<Register> for Registers {
 
     fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<RegisterAnswer>, Flaw> {
         if ended.stage == Stage::Fail {
-            // A log tells why: with the values alone, because the register held something else.
+            // In a log, a failed `:cas` with only its two values means that the comparison failed.
             let compared = self.0 == Format::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
                 Some(_) => End::Answer(RegisterAnswer::Other),

@@ -1,4 +1,5 @@
-//! Values that begin with a version, as Jepsen's own test of etcd writes them: `[nil 3]` is asked for, and `[7 3]` is the answer.
+//! Decodes values that start with a version, as in Jepsen's etcd test: the request has `[nil 3]` and the response `[7
+//! 3]`.
 
 use super::calls::{End, Language};
 use super::edn::Kind;
@@ -7,7 +8,7 @@ use super::flaw::Flaw;
 use super::register::Registers;
 use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister};
 
-/// Takes the versions off all values, if all of them have one. Says whether they had.
+/// Splits the version from every value, if all values have one. Returns whether they did.
 pub(super) fn take_off(events: &mut [Event<'_>]) -> bool {
     if events.is_empty() || !events.iter().all(may_have_one) {
         return false;
@@ -22,7 +23,8 @@ pub(super) fn take_off(events: &mut [Event<'_>]) -> bool {
     true
 }
 
-/// Whoever asks does not know the version. How a call ended that was not done is often all that is said of it.
+/// Returns whether the event's value can be a `[version value]` pair. An invocation has the version `nil`. `:fail` and
+/// `:info` events often have no usable value.
 fn may_have_one(event: &Event<'_>) -> bool {
     let pair = event.value.as_ref().and_then(|value| match &value.kind {
         Kind::List(forms) => <&[_; 2]>::try_from(forms.as_slice()).ok(),
@@ -39,7 +41,7 @@ fn may_have_one(event: &Event<'_>) -> bool {
     }
 }
 
-/// What a history with versions says of registers.
+/// Decodes register events that include versions.
 pub(super) struct VersionedRegisters(pub(super) Registers);
 
 impl Language<VersionedRegister> for VersionedRegisters {

@@ -1,10 +1,11 @@
-//! How long is searched for an order.
+//! Resource limits of a search.
 
-/// How much a search may do before it gives up. Counted, never timed, so that the same history gets the same answer.
+/// Limits after which a search gives up. They count work instead of time, so that the same history always gets the same
+/// result.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// Most calls tried in a place.
+    /// Maximum number of attempts to place a call.
     pub steps: u64,
-    /// Most states remembered.
+    /// Maximum number of memoised states.
     pub states: usize,
 }

@@ -1,5 +1,5 @@
-//! Why there is no order, in words: the call that finds no place, what the object can have been by then, and a few calls that
-//! cannot be put in order.
+//! Explains a linearizability violation: the call that cannot be placed, the states that the object can have had at
+//! that time, and a small set of calls that cannot be ordered.
 
 use super::budget::Budget;
 use super::history::{End, History, Recorded};
@@ -9,10 +9,11 @@ use super::search::{MET_MAX, Search};
 use super::shrink::{Core, shrink};
 use crate::verdict::Verdict;
 
-/// Most calls that are listed, a line each; more would not be read.
+/// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// The verdict on calls to one part that have no order. `blocked` is the one that finds no place, and `part` what searched.
+/// Builds the verdict for a partition that has no valid order. `blocked` is the index in `part` of the call that cannot
+/// be placed.
 pub(super) fn explain<M: Model>(
     model: &M,
     history: &History<M>,
@@ -29,7 +30,7 @@ pub(super) fn explain<M: Model>(
         .iter()
         .map(|state| model.tell_state(state))
         .collect();
-    // What was sent after its end cannot matter.
+    // Calls sent after the blocked call returned cannot matter.
     let end = match call.end {
         End::Answered { event, .. } => event,
         _ => usize::MAX,
@@ -52,7 +53,8 @@ pub(super) fn explain<M: Model>(
     }
 }
 
-/// `client 2: read 3 (lines 3 to 6) has no place in the order: the state was 0 or 4 at that time`.
+/// Describes a call that cannot be placed, such as `client 2: read 3 (lines 3 to 6) has no place in the order: the
+/// state was 0 or 4 at that time`.
 fn no_place(call: &str, met: &[String]) -> String {
     let states = match met {
         [] => return format!("{call} has no place in the order"),
@@ -63,7 +65,7 @@ fn no_place(call: &str, met: &[String]) -> String {
     format!("{call} has no place in the order: the state was {states} at that time")
 }
 
-/// The calls that cannot be put in order, a line each.
+/// Lists the calls of a counterexample, one per line.
 fn listed<M: Model>(model: &M, history: &History<M>, core: &Core) -> Vec<String> {
     let count = core.ids.len();
     let mut lines = vec![match (count, core.is_minimal) {
@@ -81,11 +83,11 @@ fn listed<M: Model>(model: &M, history: &History<M>, core: &Core) -> Vec<String>
     lines
 }
 
-/// `client 2: read 3 (lines 3 to 6)`.
+/// Describes a call with its client and position, such as `client 2: read 3 (lines 3 to 6)`.
 fn line<M: Model>(model: &M, history: &History<M>, call: &Recorded<M>) -> String {
     let (unit, sent) = (history.unit, call.sent_place);
     let (answer, places) = match &call.end {
-        // Where places are numbers of calls, both are one.
+        // If positions are call numbers, the request and the response have the same position.
         End::Answered { answer, place, .. } if *place == sent => {
             (Some(answer), format!("{unit} {sent}"))
         }

@@ -1,43 +1,44 @@
-//! What clients saw of an object: who asked what, and what came back, in the order in which it happened.
+//! The history of an object: the clients' calls and their responses, in real-time order.
 
 use super::model::Model;
 use crate::text::Text;
 
-/// Calls with their answers. The order in which [`invoke`](History::invoke) and [`answer`](History::answer) are called is the
-/// order in which things happened, and the only clock there is.
+/// A history of calls and their responses. It has no timestamps: the order in which [`invoke`](History::invoke) and
+/// [`answer`](History::answer) are called defines real time.
 pub struct History<M: Model> {
     pub(super) calls: Vec<Recorded<M>>,
-    /// What the places of events are counted in: events, or the lines of a file.
+    /// Unit of event positions, such as `event` or `line`.
     pub(super) unit: &'static str,
-    /// Events so far.
+    /// Number of events recorded so far.
     events: usize,
-    /// The place of the next event.
+    /// Position of the next event, in `unit`s.
     place: u64,
 }
 
-/// A call that waits for its answer. One that is never given counts as lost: the call may have taken effect at any time
-/// after it was sent, or never.
+/// Handle of a call that awaits its response. If no response is recorded, the outcome is unknown: the call may have
+/// taken effect at any time after it was sent, or never.
 #[derive(Debug)]
 #[must_use = "a call without an answer counts as one whose outcome nobody knows"]
 pub struct Pending(usize);
 
-/// A call as it stands in a history.
+/// A call and its outcome, as stored in a history.
 pub(super) struct Recorded<M: Model> {
     pub(super) client: Text,
     pub(super) call: M::Call,
-    /// Number of the event, counted from 0, and its place in words.
+    /// Index of the invocation event, from 0. `sent_place` is the position shown to the user.
     pub(super) sent: usize,
     pub(super) sent_place: u64,
     pub(super) end: End<M::Answer>,
 }
 
-/// How a call ended.
+/// Outcome of a recorded call.
 pub(super) enum End<A> {
-    /// Nobody knows.
+    /// The call has no response, so it may or may not have taken effect.
     Unknown,
-    /// With an answer, by an event of this number, which stands at this place.
+    /// The call returned `answer`. `event` is the index of the response event, and `place` is the position shown to the
+    /// user.
     Answered { answer: A, event: usize, place: u64 },
-    /// Without any effect, and without a word on the state.
+    /// The call had no effect and reveals nothing about the state.
     Withdrawn,
 }
 
@@ -48,12 +49,13 @@ impl<M: Model> Default for History<M> {
 }
 
 impl<M: Model> History<M> {
-    /// A history in which nothing has happened. Verdicts name its calls by the numbers of their first events, from 1.
+    /// Creates an empty history. Verdicts identify a call by the number of its invocation event, starting at 1.
     pub fn new() -> Self {
         History::counted_in("event")
     }
 
-    /// The same for events that have places of their own, such as `line`; [`at`](History::at) says which.
+    /// Creates an empty history whose event positions are in the given unit, such as `line`. Set positions with
+    /// [`at`](History::at).
     pub fn counted_in(unit: &'static str) -> Self {
         History {
             calls: Vec::new(),
@@ -63,12 +65,12 @@ impl<M: Model> History<M> {
         }
     }
 
-    /// Says at which place the next event stands; the one after it stands at the next.
+    /// Sets the position of the next event. Later events continue counting from there.
     pub fn at(&mut self, place: u64) {
         self.place = place;
     }
 
-    /// A client sends a call.
+    /// Records that a client has sent a call.
     pub fn invoke(&mut self, client: impl Into<Text>, call: M::Call) -> Pending {
         let (sent, sent_place) = self.next_event();
         self.calls.push(Recorded {
@@ -81,10 +83,10 @@ impl<M: Model> History<M> {
         Pending(self.calls.len() - 1)
     }
 
-    /// The call's answer arrives.
+    /// Records the response to a call.
     ///
     /// # Panics
-    /// If the call was sent in a longer history than this one.
+    /// Panics if `call` comes from another history and is out of range for this one.
     pub fn answer(&mut self, call: Pending, answer: M::Answer) {
         let (event, place) = self.next_event();
         self.calls[call.0].end = End::Answered {
@@ -94,22 +96,22 @@ impl<M: Model> History<M> {
         };
     }
 
-    /// It turns out that the call has certainly had no effect, for a reason that says nothing of the object: nobody was
-    /// there to take it.
+    /// Records that a call definitely had no effect, for a reason unrelated to the object's state, such as an
+    /// unreachable server.
     ///
     /// # Panics
-    /// As [`answer`](History::answer).
+    /// Panics if `call` comes from another history and is out of range for this one.
     pub fn withdraw(&mut self, call: Pending) {
         self.next_event();
         self.calls[call.0].end = End::Withdrawn;
     }
 
-    /// How many calls there are.
+    /// Returns the number of calls.
     pub fn len(&self) -> usize {
         self.calls.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether the history has no calls.
     pub fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }

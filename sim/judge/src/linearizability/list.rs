@@ -1,10 +1,10 @@
-//! The calls that still wait for a place, as a linked list in arrays: taking one out and putting it back, in the opposite
-//! order, costs nothing worth counting (Knuth's dancing links; so do Lowe's linearizability testers).
+//! An array-backed doubly linked list of the calls that have not been placed yet. Removing an element and restoring it
+//! in reverse order take constant time (Knuth's dancing links, as in Lowe's linearizability testers).
 
-/// Stands before the first call and after the last.
+/// Sentinel index before the first element and after the last.
 const NONE: usize = usize::MAX;
 
-/// A list of some of the numbers below a bound.
+/// A doubly linked list of distinct indices below a bound, with constant-time removal and undo.
 #[derive(Debug)]
 pub(crate) struct List {
     after: Vec<usize>,
@@ -14,7 +14,7 @@ pub(crate) struct List {
 }
 
 impl List {
-    /// The list of `ids`, each below `bound` and there once.
+    /// Creates a list of `ids`, which must be distinct and below `bound`.
     pub(crate) fn of(ids: &[usize], bound: usize) -> List {
         let mut list = List {
             after: vec![NONE; bound],
@@ -32,28 +32,28 @@ impl List {
         list
     }
 
-    /// Whether it was made with this number, in the list now or not.
+    /// Returns whether the list was created with `id`, even if `id` has been removed since.
     pub(crate) fn holds(&self, id: usize) -> bool {
         self.member[id]
     }
 
-    /// The first.
+    /// Returns the first element.
     pub(crate) fn first(&self) -> Option<usize> {
         some(self.first)
     }
 
-    /// The one after `id`.
+    /// Returns the element after `id`.
     pub(crate) fn after(&self, id: usize) -> Option<usize> {
         some(self.after[id])
     }
 
-    /// Takes `id` out; it keeps knowing its neighbours.
+    /// Unlinks `id`. The element keeps its own links, so that it can be restored.
     pub(crate) fn remove(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, after);
     }
 
-    /// Puts back the one that was taken out last.
+    /// Relinks `id`, which must be the most recently removed element.
     pub(crate) fn restore(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, id);

@@ -1,10 +1,11 @@
-//! Whether the calls that clients made to an object can be put in one order that explains every answer and keeps to real
-//! time: what is done before something else is asked for stands before it. An object that always allows this is
-//! *linearizable* (Herlihy and Wing): to its clients it looks as if each call were done at once, at some moment between
-//! question and answer.
+//! A generic linearizability checker.
 //!
-//! Any object will do that can be described as a [`Model`]; [`objects`](crate::objects) has a few. The search knows nothing of
-//! them but that.
+//! A history is *linearizable* (Herlihy and Wing) if its calls have a single order that explains every response and
+//! respects real time: a call that returns before another is invoked comes first. Each call then appears to take effect
+//! atomically, at some point between its request and its response.
+//!
+//! The checker works with any object that is described as a [`Model`], and knows nothing else about it.
+//! [`objects`](crate::objects) provides several models.
 
 mod budget;
 mod explain;
@@ -29,25 +30,27 @@ use part::{Part, by_part};
 use search::{Found, Search};
 use shrink::lone;
 
-/// What [`check`] spends on a history at most: some seconds, and a few hundred megabytes.
+/// Default budget of [`check`]. It allows a few seconds and a few hundred megabytes per history.
 pub const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Most steps of a first look at each part, and how many times longer each further one is: what has no order mostly shows at
-/// once, and one hard part should not keep it from being seen.
+/// Step limit of the first search of each partition. Most violations show up quickly, so a small limit keeps one hard
+/// partition from hiding them.
 const GLANCE: u64 = 4_000;
+/// Factor by which the step limit grows in each further round.
 const LONGER: u64 = 4;
 
-/// Says whether an order explains every answer, and if there is none, which calls cannot be put in order. The same history
-/// always gets the same verdict. Where the search is given up, or no answer says anything, it is
-/// [`Undecided`](VerdictKind::Undecided).
+/// Checks whether a history is linearizable and, if it is not, reports the calls that cannot be ordered.
+///
+/// The same history always gets the same verdict. The verdict is [`Undecided`](VerdictKind::Undecided) if the search
+/// exhausts its budget or no call has a known outcome.
 pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
     check_within(model, history, BUDGET)
 }
 
-/// The same within a budget of one's own.
+/// Checks a history like [`check`], with the given budget.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
     let parts = parts(model, history);
     match settle(model, history, &parts, budget) {
@@ -76,7 +79,7 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
     }
 }
 
-/// The verdict in one word. To explain a violation can take longer than to find it.
+/// Checks a history and returns only the kind of the verdict. Explaining a violation can take longer than finding it.
 pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) -> VerdictKind {
     match settle(model, history, &parts(model, history), budget) {
         Settled::Ordered => VerdictKind::Ok,
@@ -85,20 +88,21 @@ pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) 
     }
 }
 
-/// What a search says of all parts of a history.
+/// Combined result of searching all partitions of a history.
 enum Settled<'p, 'h, M: Model> {
-    /// Each has an order.
+    /// Every partition has a valid order.
     Ordered,
-    /// This one has none, because this call finds no place.
+    /// The partition `part` has no valid order, because its call `blocked` cannot be placed.
     Impossible {
         part: &'p Part<'h, M>,
         blocked: usize,
     },
-    /// The calls with these numbers have none whatever the others were told, because this one finds no place.
+    /// The calls `ids` have no valid order, because the response of call `id` is impossible regardless of all other
+    /// responses.
     Lone { ids: Vec<usize>, id: usize },
-    /// The budget ran out before this one was settled.
+    /// The budget ran out before this partition was decided.
     Open(&'p Part<'h, M>),
-    /// No answer says anything.
+    /// No call has a known outcome.
     Silent,
 }
 
@@ -137,7 +141,8 @@ fn settle<'p, 'h, M: Model>(
         open = hard;
         most = most.saturating_mul(LONGER);
     }
-    // What nobody can have written needs no order of all to be wrong.
+    // A response that no call can have caused, such as a value that was never written, is provably wrong without a full
+    // search.
     for part in &open {
         let ids: Vec<usize> = part.calls.iter().map(|entry| entry.id).collect();
         if let Some(id) = lone(model, history, &ids) {

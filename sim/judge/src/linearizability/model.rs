@@ -1,26 +1,26 @@
-//! What an author says of an object: how it begins, and which calls may stand in which state.
+//! The sequential specification against which histories are checked.
 
 use std::hash::Hash;
 
-/// An object that clients call, as its documentation would have it: one call after the other, each done at once.
+/// Sequential specification of an object: its behaviour when calls run one at a time, each atomically.
 ///
-/// A model is written for one part of the system at a time. Calls to other keys, locks or accounts are told apart by
-/// [`part`](Model::part), which costs a line and makes the check many times faster.
+/// A model describes one independent part of the system. Implement [`part`](Model::part) to separate calls to different
+/// keys, locks or accounts, which makes the check many times faster.
 pub trait Model {
-    /// What a client asks for.
+    /// A client's request.
     type Call: PartialEq;
-    /// What it is told.
+    /// The response to a call.
     type Answer;
-    /// What the object is between two calls. States that are equal must behave alike.
+    /// State of the object between two calls. Equal states must behave identically.
     type State: Clone + PartialEq + Hash;
 
-    /// The state before the first call.
+    /// Returns the initial state.
     fn begin(&self) -> Self::State;
 
-    /// The state after the call, if it can stand in this state with this answer; `None` if it cannot.
+    /// Returns the state after `call`, or `None` if the call cannot return `answer` in `state`.
     ///
-    /// Without an answer nobody knows how the call ended, and what is asked for is the state in which it leaves the object
-    /// if it takes effect here.
+    /// If `answer` is `None`, the call's outcome is unknown. The method must then return the state that results if the
+    /// call takes effect here.
     fn step(
         &self,
         state: &Self::State,
@@ -28,33 +28,37 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Whether the call, with this answer or whatever its answer was, leaves every state as it is, like a read. The search is
-    /// faster for knowing it; to say so of a call that changes some state makes its verdicts wrong.
+    /// Returns whether the call leaves every state unchanged, like a read, given its response (or any response, if
+    /// `None`).
+    ///
+    /// This hint speeds up the search. Returning `true` for a call that can change a state makes verdicts wrong.
     fn is_read(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> bool {
         false
     }
 
-    /// Whether the call can stand in every state and leads from each to the same one, like a write. This as well only makes the
-    /// search faster, and wrong where it is not true.
+    /// Returns whether the call is valid in every state and always leads to the same state, like a write.
+    ///
+    /// This hint speeds up the search. Returning `true` for any other call makes verdicts wrong.
     fn is_write(&self, _call: &Self::Call) -> bool {
         false
     }
 
-    /// Whether calls that are no writes can still lead from this state to one in which the read can stand with its answer. Where
-    /// they cannot, as a text that only grows never loses its beginning, the search turns back at once.
+    /// Returns whether calls other than writes can lead from the state to one in which the read returns its response.
+    ///
+    /// If they cannot, the search backtracks immediately. For example, appending to a text never changes its prefix.
     fn can_reach(&self, _state: &Self::State, _read: &Self::Call, _answer: &Self::Answer) -> bool {
         true
     }
 
-    /// The part of the system that the call is about, such as a key. Calls to different parts must not concern each other
-    /// in any way. Without this, there is one part.
+    /// Returns the part of the system that the call accesses, such as a key. Calls to different parts must be
+    /// completely independent. By default, all calls belong to one part.
     fn part<'c>(&self, _call: &'c Self::Call) -> &'c str {
         ""
     }
 
-    /// The call and its answer in a few words, such as `read 3`.
+    /// Describes a call and its response briefly, such as `read 3`.
     fn tell(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> String;
 
-    /// The state in a few words, such as `3`.
+    /// Describes a state briefly, such as `3`.
     fn tell_state(&self, state: &Self::State) -> String;
 }

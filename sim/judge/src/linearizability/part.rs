@@ -1,53 +1,56 @@
-//! The calls to one part of the system, as a search sees them: those that must have a place, those that may have one, and
-//! the moments between which they stand.
+//! Prepares the calls to one independent part of the system for the search.
+//!
+//! A call with a known response is *required*: it must appear in the order. A call with an unknown outcome is
+//! *optional*.
 
 use super::history::{End, History};
 use super::model::Model;
 use std::collections::BTreeMap;
 
-/// Calls to one part.
+/// The calls to one independent part of the system, such as a key.
 pub(super) struct Part<'h, M: Model> {
-    /// In the order in which they were sent.
+    /// All calls, in the order in which they were sent.
     pub(super) calls: Vec<Entry<'h, M>>,
-    /// When those that must have a place were sent and answered, in order.
+    /// Invocations and responses of the required calls, in real-time order.
     pub(super) moments: Vec<Moment>,
-    /// Those that may have one, in the order in which they were sent.
+    /// Indices of the optional calls, in the order in which they were sent.
     pub(super) optional: Vec<usize>,
-    /// The first moment after an optional write was sent.
+    /// Index of the first event after the earliest optional write was sent, or `usize::MAX` if there is no such write.
     pub(super) written: usize,
-    /// Those of them to which it matters what was before.
+    /// Indices of the optional calls whose effect depends on the previous state.
     pub(super) dependent: Vec<usize>,
 }
 
-/// A call of a part.
+/// A call in a partition, with the data that the search needs.
 pub(super) struct Entry<'h, M: Model> {
-    /// Its number in the history.
+    /// Index of the call in the history.
     pub(super) id: usize,
     pub(super) call: &'h M::Call,
-    /// `None` where the outcome is unknown, so that the call may have a place or not.
+    /// The response, or `None` if the outcome is unknown and the call is therefore optional.
     pub(super) answer: Option<&'h M::Answer>,
-    /// Whether it changes no state.
+    /// Whether the call leaves every state unchanged.
     pub(super) is_read: bool,
-    /// Whether it makes no difference to it what was before.
+    /// Whether the call's result is independent of the previous state.
     pub(super) is_write: bool,
-    /// The moment at which it was sent, or for an optional call the first one after that.
+    /// Index of the call's invocation event. For an optional call, index of the first event after it was sent.
     pub(super) sent: usize,
-    /// Its place among the optional calls, if it is one.
+    /// Index of an optional call in the partition's `optional` list.
     pub(super) bit: usize,
-    /// An earlier call that is exactly like it, if both may have a place or not: they take effect in this order.
+    /// An earlier identical optional call. Identical optional calls are placed only in the order in which they were
+    /// sent.
     pub(super) twin: Option<usize>,
 }
 
-/// When a call that must have a place was sent, or when its answer arrived.
+/// The invocation of, or the response to, a required call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     pub(super) call: usize,
     pub(super) is_end: bool,
-    /// The other moment of the same call.
+    /// Index of the same call's other event.
     pub(super) other: usize,
 }
 
-/// The calls of a history by what they are about, in the order of their first calls. What was withdrawn is left out.
+/// Groups the indices of a history's calls by part, in order of each part's first call. Withdrawn calls are left out.
 pub(super) fn by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Vec<usize>> {
     let mut parts: Vec<Vec<usize>> = Vec::new();
     let mut known: BTreeMap<&str, usize> = BTreeMap::new();
@@ -67,7 +70,8 @@ pub(super) fn by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Vec<usiz
 }
 
 impl<'h, M: Model> Part<'h, M> {
-    /// These calls of a history. The answers of those for which `counts` does not hold are held to be lost.
+    /// Builds a partition from the calls `ids` of a history. A call for which `counts` is false is treated as having an
+    /// unknown outcome.
     pub(super) fn new(
         model: &M,
         history: &'h History<M>,
@@ -81,7 +85,7 @@ impl<'h, M: Model> Part<'h, M> {
             written: usize::MAX,
             dependent: Vec::new(),
         };
-        // Numbers of events, by which moments are put in order.
+        // Invocations and responses, to be sorted by their event index in the history.
         let mut events: Vec<(usize, usize, bool)> = Vec::with_capacity(2 * ids.len());
         for (place, id) in ids.iter().enumerate() {
             let recorded = &history.calls[*id];
@@ -135,7 +139,7 @@ impl<'h, M: Model> Part<'h, M> {
         part
     }
 
-    /// The last of the optional calls so far that is exactly like this one.
+    /// Returns the latest optional call so far that is identical to `call`.
     fn twin_of(&self, call: usize) -> Option<usize> {
         let wanted = self.calls[call].call;
         let earlier = self.optional.iter().rev().take(TWINS_MAX);
@@ -145,5 +149,6 @@ impl<'h, M: Model> Part<'h, M> {
     }
 }
 
-/// How many optional calls are compared with each, at most. A twin that is not found costs time and changes no verdict.
+/// Maximum number of earlier optional calls searched for an identical one. Missing one costs time but cannot change a
+/// verdict.
 const TWINS_MAX: usize = 1_000;

@@ -1,15 +1,15 @@
-//! The search for an order of the calls to one part: depth first, with what need not be tried left out, and what has been
-//! tried remembered (Wing and Gong's algorithm, with Lowe's memory).
+//! Depth-first search for a linearization of one partition, with pruning and memoisation (Wing and Gong's algorithm
+//! with Lowe's memoisation).
 //!
-//! Left out, and why that loses no order:
-//! - A read that must have a place and may stand here is put here at once: taking it out of any order and putting it here
-//!   leaves every other call as it was.
-//! - A call of unknown outcome is tried only where it changes something, and after its earlier twin. If the next call leads
-//!   to the same state without it, it was not needed.
-//! - Where a read can stand neither here nor, as the model knows, anywhere later, nothing is tried.
-//! - A state that was reached before with the same calls and no more of the optional ones gives nothing new.
+//! The pruning rules, and why they lose no valid order:
+//! - A required read that is valid in the current state is placed immediately. Moving it here from anywhere in a valid
+//!   order affects no other call.
+//! - An optional call is tried only where it changes the state, and only after an identical earlier one. It is
+//!   unnecessary if the next call reaches the same state without it.
+//! - The search backtracks if a read is invalid in the current state and the model rules out every later state too.
+//! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
 //!
-//! The path is a list of frames, so that no history is too long for the stack.
+//! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
 
 use super::budget::Budget;
 use super::list::List;
@@ -21,75 +21,78 @@ use std::collections::btree_map;
 use std::hash::Hash as _;
 use xxhash_rust::xxh3::Xxh3;
 
-/// What a search came to.
+/// Result of searching one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// An order explains every answer.
+    /// An order explains every response.
     Order,
-    /// There is none: nothing brings this call to its place before its end, although all that ended earlier has one.
+    /// No valid order exists. All calls that returned before `blocked` can be placed, but `blocked` cannot be placed
+    /// before it returns.
     Nothing {
-        /// Its number in the part.
+        /// Index of the blocked call in the partition.
         blocked: usize,
     },
-    /// Not settled.
+    /// The budget ran out before the search finished.
     OverBudget,
 }
 
-/// Sets of optional calls remembered for each state; more are not worth comparing.
+/// Maximum number of sets of optional calls memoised per state. Comparing more is not worth the time.
 const SETS_MAX: usize = 16;
 
-/// Words of a set that take about as much memory as a state.
+/// Number of 64-bit words of a set that use about as much memory as one memoised state.
 const WORDS: usize = 8;
 
-/// Different states noted of those that a watched call has met.
+/// Maximum number of distinct states recorded in which the watched call was invalid.
 pub(super) const MET_MAX: usize = 4;
 
-/// A place on the path with alternatives.
+/// A choice point on the search stack.
 struct Frame<S> {
     state: S,
-    /// Calls placed when it was reached.
+    /// Number of calls that had been placed when this point was reached.
     length: usize,
     next: Next,
-    /// Whether an optional call led here and nothing has been placed since.
+    /// Whether an optional call led here and no call has been placed since.
     is_idle: bool,
 }
 
-/// Where the next alternative is looked for.
+/// Position at which a choice point looks for its next candidate.
 #[derive(Clone, Copy)]
 enum Next {
-    /// At this moment, among the calls that must have a place.
+    /// At this event index, among the required calls.
     Required(usize),
-    /// At this place among the others, as far as they were sent before the moment.
+    /// At the given index among the optional calls. The second value is the event index before which a candidate must
+    /// have been sent.
     Optional(usize, usize),
 }
 
-/// A search under way.
+/// State of the search of one partition.
 pub(super) struct Search<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p Part<'h, M>,
-    /// Moments of the calls that must have a place and have none yet.
+    /// Events of the required calls that have not been placed yet.
     waiting: List,
     /// Calls in the order in which they have been placed.
     order: Vec<usize>,
-    /// For each call a random number, and the exclusive or of those of the placed ones that must have a place.
+    /// A random number for each call (Zobrist hashing). `placed` is the XOR of the numbers of the required calls placed
+    /// so far.
     marks: Vec<u128>,
     placed: u128,
-    /// The optional calls that have been placed, as a set.
+    /// Bit set of the optional calls placed so far.
     used: Vec<u64>,
     memory: BTreeMap<u128, Vec<Box<[u64]>>>,
-    /// How much is remembered: states, and sets as many as their words would be.
+    /// Size of the memoised data, in states. Sets count according to their length.
     remembered: usize,
     steps: u64,
     budget: Budget,
-    /// The last end of a call that was in the way of others.
+    /// Index of the latest response event that has blocked the search.
     furthest: usize,
-    /// A call of which it is noted which states it has met and could not stand in.
+    /// A call for which the states in which it was invalid are recorded.
     watched: Option<usize>,
     met: Vec<M::State>,
 }
 
 impl<'p, 'h, M: Model> Search<'p, 'h, M> {
-    /// A search that has not begun.
+    /// Creates a search without running it.
     pub(super) fn new(model: &'p M, part: &'p Part<'h, M>, budget: Budget) -> Self {
         let moments: Vec<usize> = (0..part.moments.len()).collect();
         let mut random = Random(part.calls.len() as u64);
@@ -112,23 +115,23 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         }
     }
 
-    /// Notes which states this call meets.
+    /// Makes the search record the states in which `call` is invalid.
     pub(super) fn watching(mut self, call: usize) -> Self {
         self.watched = Some(call);
         self
     }
 
-    /// Different states that the watched call has met and could not stand in.
+    /// Returns the distinct states in which the watched call was tried and was invalid.
     pub(super) fn met(&self) -> &[M::State] {
         &self.met
     }
 
-    /// Steps taken so far.
+    /// Returns the number of steps taken so far.
     pub(super) fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// Searches.
+    /// Runs the search until it has a result or exhausts its budget.
     pub(super) fn run(&mut self) -> Found {
         let mut frames: Vec<Frame<M::State>> = Vec::new();
         let (mut state, mut is_idle) = (self.model.begin(), false);
@@ -168,8 +171,8 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         }
     }
 
-    /// The next alternative of a frame: a call, and the state after it. `before` is the frame from which an optional call led
-    /// here, if that was all.
+    /// Returns the next candidate of a choice point: a call and the resulting state. `before` is the previous choice
+    /// point, if only an optional call was placed between the two.
     fn next_move(
         &mut self,
         frame: &mut Frame<M::State>,
@@ -188,7 +191,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
                     moment.call
                 }
                 Next::Optional(place, deadline) => {
-                    // Behind another optional call that nobody has looked at, a write makes that one needless.
+                    // A write directly after an optional call that no read has observed makes that call unnecessary.
                     let optional = match before {
                         Some(_) => &self.part.dependent,
                         None => &self.part.optional,
@@ -218,7 +221,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         }
     }
 
-    /// Whether an optional call has no place yet, and its earlier twin has one.
+    /// Returns whether an optional call is still unplaced and its identical predecessor, if any, has been placed.
     fn is_due(&self, call: usize) -> bool {
         let is_used = |call: usize| {
             let bit = self.part.calls[call].bit;
@@ -242,7 +245,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         self.model.step(state, entry.call, entry.answer)
     }
 
-    /// Places every read that must have a place and can stand here. Says whether those that cannot may still find theirs.
+    /// Places every required read that is valid in `state`. Returns `false` if a remaining read can never become valid.
     fn settle(&mut self, state: &M::State) -> bool {
         let mut next = self.waiting.first();
         while let Some(at) = next {
@@ -279,7 +282,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
     }
 
-    /// Whether a write that has no place yet was sent before this moment.
+    /// Returns whether an optional write, or a required write that is still unplaced, was sent before the event `end`.
     fn is_written_before(&self, end: usize) -> bool {
         let moments = std::iter::successors(self.waiting.first(), |at| self.waiting.after(*at));
         let mut before = moments.take_while(|at| *at < end);
@@ -287,7 +290,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         self.part.written <= end || before.any(is_write)
     }
 
-    /// Gives the call its place.
+    /// Appends a call to the order.
     fn place(&mut self, call: usize) {
         self.order.push(call);
         let entry = &self.part.calls[call];
@@ -300,7 +303,7 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         }
     }
 
-    /// Takes back everything that was placed after the first `length` calls.
+    /// Removes all calls after the first `length` from the order.
     fn back_to(&mut self, length: usize) {
         for call in self.order.drain(length..).rev() {
             let entry = &self.part.calls[call];
@@ -314,7 +317,8 @@ impl<'p, 'h, M: Model> Search<'p, 'h, M> {
         }
     }
 
-    /// Whether nothing as good as this state has been reached before; from now on it has.
+    /// Memoises the state. Returns `false` if it was reached before with the same required calls and a subset of the
+    /// optional ones.
     fn is_new(&mut self, state: &M::State) -> bool {
         let mut hasher = Xxh3::new();
         state.hash(&mut hasher);

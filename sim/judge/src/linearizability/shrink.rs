@@ -1,8 +1,8 @@
-//! Few calls that have no order already, out of many that have none.
+//! Minimises a set of calls that has no valid order.
 //!
-//! The answer of a call that is left out counts as lost: the call may have happened, at any time after it was sent, or not.
-//! That only makes it easier to find an order, so if there is none even then, the calls that are left contradict each
-//! other. Mostly these ended shortly before the trouble shows, so it is looked there first.
+//! A call is removed by treating its outcome as unknown: it may have taken effect at any time after it was sent, or
+//! never. This only makes an order easier to find, so if there is still none, the remaining calls contradict each
+//! other. Those calls usually return shortly before the violation shows, so the latest calls are tried first.
 
 use super::budget::Budget;
 use super::history::{End, History};
@@ -11,27 +11,28 @@ use super::part::Part;
 use super::search::{Found, Search};
 use std::collections::BTreeSet;
 
-/// Most steps of one look: what a few answers contradict shows soon, or is not worth the wait.
+/// Budget of one trial search. A contradiction among a few responses is either found quickly or not worth the time.
 const LOOK: Budget = Budget {
     steps: 200_000,
     states: 200_000,
 };
 
-/// Most steps of all looks.
+/// Maximum total number of steps of all trial searches.
 const STEPS_MAX: u64 = 5_000_000;
 
-/// So many calls are left out one by one from the beginning on.
+/// Maximum size of a set from which calls are removed one at a time, without trying larger chunks first.
 const FEW: usize = 16;
 
-/// Calls that cannot be put in order.
+/// A set of calls that cannot be ordered.
 pub(super) struct Core {
-    /// Their numbers in the history.
+    /// Indices of the calls in the history.
     pub(super) ids: Vec<usize>,
-    /// Whether an order was found without the answer of each of them.
+    /// Whether a valid order was found after dropping the response of any single call.
     pub(super) is_minimal: bool,
 }
 
-/// Looks for few of these calls that have no order. All of them have none, because `blocked` finds no place.
+/// Finds a small subset of `ids` that has no valid order. The full set must have none because `blocked` cannot be
+/// placed.
 pub(super) fn shrink<M: Model>(
     model: &M,
     history: &History<M>,
@@ -58,10 +59,10 @@ pub(super) fn shrink<M: Model>(
     Core { ids, is_minimal }
 }
 
-/// A call that has no place whatever the others were told, if one is found.
+/// Searches for a call whose response is impossible regardless of all other responses.
 pub(super) fn lone<M: Model>(model: &M, history: &History<M>, ids: &[usize]) -> Option<usize> {
     let mut shrinking = Shrinking::new(model, history, ids);
-    // What was right once is right later: whatever could have led to it can still have done so.
+    // Check each distinct call and response only once: a response that was possible earlier is also possible later.
     let mut seen = BTreeSet::new();
     for id in ids {
         let call = &history.calls[*id];
@@ -81,7 +82,7 @@ pub(super) fn lone<M: Model>(model: &M, history: &History<M>, ids: &[usize]) -> 
     None
 }
 
-/// What a look at a few calls came to.
+/// Result of a trial search over a subset of the responses.
 #[derive(PartialEq, Eq)]
 enum Look {
     Order,
@@ -93,7 +94,6 @@ struct Shrinking<'h, M: Model> {
     model: &'h M,
     history: &'h History<M>,
     ids: &'h [usize],
-    /// Steps left.
     left: u64,
 }
 
@@ -107,7 +107,8 @@ impl<'h, M: Model> Shrinking<'h, M> {
         }
     }
 
-    /// The last calls to end that have no order already; each look takes twice as many.
+    /// Returns a suffix of `answered` that has no valid order, doubling its length in each trial. Falls back to all
+    /// calls.
     fn last_calls(&mut self, answered: &[usize]) -> BTreeSet<usize> {
         let mut many = 2;
         while many < answered.len() && self.left > 0 {
@@ -120,7 +121,8 @@ impl<'h, M: Model> Shrinking<'h, M> {
         answered.iter().copied().collect()
     }
 
-    /// Leaves out all other reads, if that can be: what was written says more than that somebody has read it.
+    /// Removes all reads except `blocked`, if the rest still has no valid order. A write explains more than a read of
+    /// its value.
     fn without_reads(&mut self, set: BTreeSet<usize>, blocked: usize) -> BTreeSet<usize> {
         let ids = set.iter().copied();
         let written: BTreeSet<usize> = ids
@@ -132,8 +134,8 @@ impl<'h, M: Model> Shrinking<'h, M> {
         }
     }
 
-    /// Leaves out ever smaller pieces, at last single calls, until none can be; says whether there was an order whenever a
-    /// single one had to stay.
+    /// Removes ever smaller chunks, down to single calls, while the set still has no valid order. Also returns whether
+    /// the result is known to be minimal.
     fn without_pieces(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut size = match set.len() {
             0..=FEW => 1,
@@ -157,7 +159,8 @@ impl<'h, M: Model> Shrinking<'h, M> {
             if self.left == 0 {
                 return (set, false);
             }
-            // What could not be left out of more calls cannot be left out of fewer, so one round of single ones is enough.
+            // A call that is necessary in a larger set is also necessary in a smaller one, so one round of single calls
+            // is enough.
             if size == 1 && (is_minimal || set.len() == before) {
                 return (set, is_minimal);
             }
@@ -173,13 +176,13 @@ impl<'h, M: Model> Shrinking<'h, M> {
         }
     }
 
-    /// Looks for an order that explains the answers of these calls alone.
+    /// Searches for an order that explains the responses of the calls in `set`, treating all other outcomes as unknown.
     fn look(&mut self, set: &BTreeSet<usize>) -> Look {
         let part = Part::new(self.model, self.history, self.ids, |id| set.contains(&id));
         let steps = LOOK.steps.min(self.left);
         let mut search = Search::new(self.model, &part, Budget { steps, ..LOOK });
         let found = search.run();
-        // Making ready for a search costs something, too.
+        // Charge for building the partition as well.
         let cost = search.steps() + self.ids.len() as u64;
         self.left = self.left.saturating_sub(cost);
         match found {

@@ -1,58 +1,58 @@
-//! The names of the moments.
+//! The coverage points and their names.
 
-/// One kind of rare moment.
+/// A coverage point: a rare situation whose occurrences in a run are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A login had to start over, because its user changed while the password was compared.
+    /// A login was retried because its user changed while the password was being compared.
     LoginRepeated,
-    /// A call for keys was carried out although auth had changed since its token was looked up.
+    /// A key-value call took effect although the auth revision had changed since its token was looked up.
     AuthChangedInFlight,
-    /// A call succeeded with a token on another member than the one that gave it.
+    /// A call succeeded with a token that a different member had issued.
     TokenUsedOnOtherMember,
-    /// A call succeeded with a token although, when it was sent, its member had not yet applied the login.
+    /// A call succeeded with a token whose login its member had not yet applied when the call was sent.
     TokenWaited,
-    /// Such a call was given up by a member that had not applied the login until then.
+    /// A member returned `Unavailable` for a call because it still had not applied the login of the call's token.
     TokenWaitTimedOut,
-    /// A right was taken from a user of whom eight calls or more were under way that needed it to change something.
+    /// A user lost a permission while at least eight of that user's writes that needed it were in flight.
     RevokeWithEightWritesInFlight,
-    /// Auth was switched off while tokens lived.
+    /// Auth was disabled while there were live tokens.
     AuthOffWithLiveTokens,
-    /// Auth was switched on while somebody read.
+    /// Auth was enabled while a read was in flight.
     EnableDuringRead,
-    /// A login succeeded although a leader was elected since it had been sent.
+    /// A login succeeded although a leader was elected while it was in flight.
     LoginOverLeaderChange,
-    /// A member applied two auth changes, neighbours in the log, at one moment.
+    /// A member applied two auth changes at consecutive log indices at the same virtual time.
     TwoAuthChangesAtOnce,
-    /// A user was deleted and created again between a change of auth that it asked for and the answer.
+    /// A user was deleted and recreated while one of that user's auth changes was in flight.
     AdminRecreatedInFlight,
-    /// A login succeeded while less than half of the members were without power, all the time.
+    /// A login succeeded while a minority of the members was powered off throughout the call.
     MinorityDownWithLogins,
-    /// A member removed log entries that were left over behind those of a later leader.
+    /// A member truncated log entries that conflicted with those of a later leader.
     ConflictingTailRemoved,
-    /// A member's power failed inside a commit.
+    /// A member lost power during a commit to its disk.
     PowerCutInCommit,
     /// A member stopped because its disk failed.
     StoppedForDisk,
     /// A member installed a snapshot.
     SnapshotInstalled,
-    /// A lease ended because nobody renewed it, and took keys with it.
+    /// A lease expired, and the expiry deleted attached keys.
     LeaseExpired,
-    /// A lease was renewed while its expiry was on its way, and lived on.
+    /// A lease survived because it was renewed while its expiry entry was in flight.
     LeaseExpiryOutrun,
-    /// A member ended a watch.
+    /// A member cancelled a watch.
     WatchEnded,
-    /// A call for keys was refused because its signed token claimed an old auth revision.
+    /// A key-value call was rejected because its JWT claimed a stale auth revision.
     ClaimTooOld,
-    /// A call was refused because the time of its signed token was over on its member's clock.
+    /// A call was rejected because its JWT had expired on its member's clock.
     ClaimExpired,
-    /// A member that cannot sign tokens became leader.
+    /// A member that can verify but not sign JWTs became the leader.
     VerifierLeads,
-    /// The cluster compacted by itself.
+    /// The cluster performed an automatic compaction.
     AutoCompacted,
 }
 
 impl Mark {
-    /// Every mark, in the order of the coverage table.
+    /// All coverage points, in the order of the coverage table.
     pub const ALL: [Mark; 23] = [
         Mark::LoginRepeated,
         Mark::AuthChangedInFlight,
@@ -79,7 +79,7 @@ impl Mark {
         Mark::AutoCompacted,
     ];
 
-    /// The name in plans and reports.
+    /// Returns the coverage point's name, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
             Mark::LoginRepeated => "login-repeated",

@@ -1,8 +1,10 @@
-//! Coverage marks that a finished history holds: rare moments which a run must have had before its "ok" says anything about
-//! them. They stand next to the passages of windows, which only the running server can count.
+//! Counts the coverage points in a finished history.
 //!
-//! A mark says that something happened, never whether it was right: that is the judge's business. So nothing here fails,
-//! whatever a history holds. What comes after the healing does not count.
+//! A coverage point is a rare situation. An `ok` verdict says something about that situation only if the run reached
+//! it. These counts complement those of the delay windows, which only the running server can count.
+//!
+//! A coverage point records that something happened. Whether it was correct is for the checker to decide, so nothing
+//! here fails on any history. Events after the faults are healed do not count.
 
 mod mark;
 mod watch;
@@ -18,11 +20,11 @@ use crate::record::{History, What};
 use std::collections::BTreeMap;
 use watch::Watch;
 
-/// How often each mark was hit, or each window was passed; all of them stand in it, so that a report shows those that were
-/// not.
+/// Hit counts of coverage points or delay windows, by name. Names with a count of zero are included, so that a report
+/// can show them.
 pub type Marks = BTreeMap<String, u64>;
 
-/// How often `history` holds each mark; every mark stands in the answer.
+/// Counts how often `history` reaches each coverage point. The result has an entry for every point.
 pub fn count(history: &History) -> Marks {
     let mut watch = Watch::new(&history.header);
     let unhealed = history.events.iter();

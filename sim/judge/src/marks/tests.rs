@@ -1,4 +1,6 @@
-//! Each mark from the smallest history that holds it, and from one that only looks like it: long because there are many marks.
+//! Tests each coverage point with a minimal history that hits it and a similar one that does not.
+//!
+//! The file is long because there are many coverage points.
 
 use super::{Mark, Marks, count};
 use crate::model::Refusal;
@@ -7,7 +9,7 @@ use crate::record::{
     Outcome, Reply, Signed, SignedRules, TokenNote, Watched, What,
 };
 
-/// A history in the making: a millisecond between two events, if nobody holds the clock.
+/// Builder of a history for coverage tests. Events are one millisecond apart unless `frozen` is set.
 #[derive(Default)]
 struct Script {
     events: Vec<Event>,
@@ -15,7 +17,7 @@ struct Script {
     calls: u64,
     index: u64,
     frozen: bool,
-    /// From here on, entries are alice's, and auth has changed since her token was looked up.
+    /// Whether new entries act as alice, with an auth revision that has changed since her token was looked up.
     is_overtaken: bool,
 }
 
@@ -41,7 +43,7 @@ impl Script {
         call
     }
 
-    /// The call becomes the next entry, which members 1 and 2 apply.
+    /// Commits `call` as the next entry, and applies it on members 1 and 2.
     fn enter(&mut self, call: u64, decision: &str) {
         self.index += 1;
         let (member, request_id) = (1, 100 + self.index);
@@ -80,7 +82,7 @@ impl Script {
         })));
     }
 
-    /// The member gets the newest entry after all.
+    /// Applies the latest entry on a lagging member.
     fn catch_up(&mut self, member: u64) {
         self.apply(member, self.index, 100 + self.index, "ok");
     }
@@ -113,7 +115,8 @@ impl Script {
         });
     }
 
-    /// A cluster with auth on, and `alice`, who may write everything by the role `writer`.
+    /// Returns a cluster with auth enabled, in which `alice` has the role `writer` and may read and write the range
+    /// `[a, b)`.
     fn with_auth() -> Script {
         let mut script = Script::default();
         for op in [
@@ -226,7 +229,7 @@ fn unavailable(message: &str) -> Outcome {
     }
 }
 
-/// The script holds these marks, so often, and no other.
+/// Asserts that the script hits exactly the expected coverage points, with the expected counts.
 #[track_caller]
 fn check(script: Script, expected: &[(Mark, u64)]) {
     let marks = script.marks();
@@ -278,7 +281,7 @@ fn auth_that_changes_while_a_call_is_under_way() {
     let alice = script.log_in(1, "alice");
     script.done(1, Some(alice), put());
     script.is_overtaken = true;
-    // An admin call is not about keys, and a refused one was not carried out.
+    // Neither an admin call nor a rejected put counts.
     script.done(1, Some(alice), user_add("bob"));
     let call = script.send(1, Some(alice), put());
     script.enter(call, "permission denied");
@@ -293,7 +296,7 @@ fn a_token_at_another_member() {
     let alice = script.log_in(1, "alice");
     script.done(1, Some(alice), put());
     script.done(2, Some(alice), put());
-    // It would have been answered without the token as well.
+    // AuthStatus does not count, because it needs no token.
     script.done(2, Some(alice), Op::AuthStatus {});
     check(script, &[(Mark::TokenUsedOnOtherMember, 1)]);
 }
@@ -330,7 +333,7 @@ fn a_revoke_among_writes() {
         for _ in 0..writes {
             script.send(1, Some(alice), put());
         }
-        // Reads do not count, nor does a change that takes nothing from alice.
+        // Reads do not count, nor does an auth change that leaves alice's permissions intact.
         script.send(1, Some(alice), get());
         script.done(1, None, user_add("bob"));
         script.done(1, None, revoke());
@@ -355,7 +358,7 @@ fn auth_is_switched_off_while_tokens_live() {
     script.log_in(1, "alice");
     script.done(1, None, Op::AuthDisable {});
     script.done(1, None, Op::AuthEnable {});
-    // The first one ended alice's token, and deleting her ends the next one.
+    // The first AuthDisable invalidated alice's token, and deleting her invalidates the next token.
     script.done(1, None, Op::AuthDisable {});
     script.done(1, None, Op::AuthEnable {});
     script.log_in(1, "alice");
@@ -364,7 +367,7 @@ fn auth_is_switched_off_while_tokens_live() {
     check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
 }
 
-/// An entry that no call asks for, with what makes it one.
+/// Commits an internal entry, and applies `make` to the members' records of it.
 fn enter_own(script: &mut Script, decision: &str, make: impl Fn(&mut Applied)) {
     script.enter(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
@@ -403,7 +406,8 @@ fn a_compaction_that_nobody_asked_for_is_counted_unless_it_was_refused() {
     check(script, &[(Mark::AutoCompacted, 1)]);
 }
 
-/// The cluster ends lease 7, as it was renewed at that index; the key-value revision is then this.
+/// Commits an expiry of lease 7 for its renewal at `renewed_index`. `revision` is the key-value revision after the
+/// entry.
 fn expire_lease(script: &mut Script, renewed_index: u64, revision: i64) {
     enter_own(script, "ok", |applied| {
         applied.kind = "lease-expire".into();
@@ -464,7 +468,7 @@ fn a_watch_is_ended_by_its_member_or_left_by_its_client() {
 fn auth_is_switched_on_while_somebody_reads() {
     let mut script = Script::with_auth();
     script.done(1, None, Op::AuthDisable {});
-    // A login reads nothing, and switching on what is on does nothing.
+    // A login is not a read, and AuthEnable has no effect while auth is already enabled.
     script.send(2, None, login("alice"));
     script.done(1, None, Op::AuthEnable {});
     script.done(1, None, Op::AuthDisable {});
@@ -503,7 +507,7 @@ fn two_auth_changes_at_one_moment() {
     }
     let next = script.index + 1;
     for member in [1, 2] {
-        // On member 2 time passes between the two.
+        // On member 2, time passes between the two entries.
         script.frozen = member == 1;
         script.apply(member, next, 900, "ok");
         script.apply(member, next + 1, 901, "ok");
@@ -518,7 +522,7 @@ fn an_admin_is_created_again_while_its_call_is_under_way() {
     let before = script.send(1, Some(alice), user_add("x"));
     script.end(before, unavailable("lost"));
     script.send(1, Some(alice), user_add("bob"));
-    // A write of data is no admin call.
+    // A key-value write is not an admin call.
     script.send(1, Some(alice), put());
     script.done(1, None, user_delete("alice"));
     script.send(1, Some(alice), user_add("carol"));
@@ -531,7 +535,8 @@ fn a_login_while_a_member_is_down() {
     let mut script = Script::with_auth();
     script.fault("kill n3");
     script.log_in(1, "alice");
-    // Down for a part of the time only; and two of three are no minority.
+    // A member that is down for only part of the login does not count. Neither do two of three members, which are a
+    // majority.
     let call = script.send(1, None, login("alice"));
     script.push(What::Started {
         member: 3,

@@ -1,4 +1,4 @@
-//! Reads a history event by event and notices its marks.
+//! Scans a history event by event and counts its coverage points.
 
 use super::mark::Mark;
 use crate::clocks::Clocks;
@@ -7,28 +7,28 @@ use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Writes of one user that must be in flight for [`Mark::RevokeWithEightWritesInFlight`].
+/// Number of one user's writes that must be in flight for [`Mark::RevokeWithEightWritesInFlight`].
 const WRITES_IN_FLIGHT: usize = 8;
 
-/// One call.
+/// A call, with the facts about it that coverage points depend on.
 struct Call<'h> {
     member: u64,
     op: &'h Op,
-    /// The login whose token it presents, if any.
+    /// Call number of the login whose token the call presents, if any.
     token: Option<u64>,
     is_open: bool,
-    /// Elections until it was sent.
+    /// Number of leader elections before the call was sent.
     elections: u64,
-    /// Members without power when it was sent.
+    /// Members that were powered off when the call was sent.
     down: BTreeSet<u64>,
-    /// Index of its token's login, if its member had not applied that when the call was sent.
+    /// Log index of the token's login, if the member had not applied it when the call was sent.
     awaited: Option<u64>,
-    /// Whether its user has been deleted since it was sent.
+    /// Whether the call's user has been deleted since the call was sent.
     is_orphan: bool,
 }
 
 impl Call<'_> {
-    /// Whom its token names.
+    /// Returns the user whose login issued the call's token.
     fn bearer<'c>(&self, calls: &BTreeMap<u64, Call<'c>>) -> Option<&'c Text> {
         match calls.get(&self.token?)?.op {
             Op::Login { user, .. } => Some(user),
@@ -36,47 +36,47 @@ impl Call<'_> {
         }
     }
 
-    /// Whether it succeeds only if its token is good. AuthStatus answers everybody.
+    /// Whether the call needs a valid token to succeed. Login and AuthStatus do not.
     fn needs_token(&self) -> bool {
         self.token.is_some() && !matches!(self.op, Op::Login { .. } | Op::AuthStatus {})
     }
 }
 
-/// What is known after some of the history.
+/// Counts coverage points, and tracks the cluster state that is needed to detect them.
 #[derive(Default)]
 pub(super) struct Watch<'h> {
-    /// How many members there are.
+    /// Number of members in the cluster.
     members: u64,
-    /// Members that cannot sign tokens.
+    /// Members that can verify but not sign JWTs.
     verifiers: BTreeSet<u64>,
-    /// Signed tokens, by the call that gave them.
+    /// JWTs, by the number of the call that issued them.
     signed: BTreeMap<u64, &'h Signed>,
     clocks: Clocks,
     counts: BTreeMap<Mark, u64>,
     calls: BTreeMap<u64, Call<'h>>,
-    /// Calls by request id.
+    /// Call numbers by request id.
     requests: BTreeMap<u64, u64>,
-    /// Indexes of logins' entries, by call.
+    /// Log index of each login's entry, by call number.
     logins: BTreeMap<u64, u64>,
-    /// Users of live tokens, by index.
+    /// User of each live token, by the log index of its login.
     tokens: BTreeMap<u64, &'h Text>,
     accounts: Accounts,
     /// Highest index that any member has applied.
     newest: u64,
-    /// What each member has applied.
+    /// Applied index of each member.
     reached: BTreeMap<u64, u64>,
-    /// When each member last applied an auth change, and its index.
+    /// Time and log index of the last auth change that each member applied.
     changed: BTreeMap<u64, (u64, u64)>,
-    /// Members without power.
+    /// Members that are powered off.
     down: BTreeSet<u64>,
     elections: u64,
-    /// Index of each lease's last renewal, or grant.
+    /// Log index of each lease's last renewal, or of its grant.
     leases: BTreeMap<i64, u64>,
     kv_revision: i64,
 }
 
 impl<'h> Watch<'h> {
-    /// Before the first event.
+    /// Creates a counter for a history with this header.
     pub(super) fn new(header: &Header) -> Watch<'h> {
         let signed = header.signed.iter();
         Watch {
@@ -86,12 +86,12 @@ impl<'h> Watch<'h> {
         }
     }
 
-    /// How often the mark was seen so far.
+    /// Returns how often `mark` has been hit so far.
     pub(super) fn count(&self, mark: Mark) -> u64 {
         self.counts.get(&mark).copied().unwrap_or(0)
     }
 
-    /// Takes the next event.
+    /// Processes the next event.
     pub(super) fn see(&mut self, event: &'h Event) {
         match &event.what {
             What::Invoke {
@@ -158,7 +158,7 @@ impl<'h> Watch<'h> {
         self.calls.insert(number, call);
     }
 
-    /// Notices refusals for what a signed token says.
+    /// Counts rejections for a JWT's stale auth revision or expiry.
     fn refused_claim(&mut self, at_us: u64, number: u64, outcome: &Outcome) {
         let Outcome::Refused { message, .. } = outcome else {
             return;
@@ -202,7 +202,7 @@ impl<'h> Watch<'h> {
             Outcome::Unknown { code, message } => {
                 let reached = self.reached.get(&call.member).copied().unwrap_or(0);
                 let still_behind = call.awaited.is_some_and(|index| index > reached);
-                // The member's own word, and not that of a broken connection or of an impatient client.
+                // Count only errors from the member itself, not a broken connection or a client timeout.
                 let said = &**code == "Unavailable" && message.starts_with("etcdserver: ");
                 let timed_out = still_behind && said && call.needs_token();
                 [timed_out.then_some(Mark::TokenWaitTimedOut), None]
@@ -235,7 +235,7 @@ impl<'h> Watch<'h> {
         if let Some(member) = what.strip_prefix("kill n").and_then(|n| n.parse().ok()) {
             self.down.insert(member);
         }
-        // The words are those of `cluster.rs` and `recorder.rs`.
+        // These texts come from the simulator's `run/cluster/` and `run/recorder/`.
         for (words, mark) in [
             (" removed the log's entries ", Mark::ConflictingTailRemoved),
             (" failed inside a commit", Mark::PowerCutInCommit),
@@ -261,7 +261,7 @@ impl<'h> Watch<'h> {
                 self.hit(Mark::TwoAuthChangesAtOnce);
             }
         }
-        // What an entry does is counted once, when the first member applies it.
+        // Count an entry's effects once, when the first member applies it.
         if index <= self.newest {
             return;
         }
@@ -300,7 +300,7 @@ impl<'h> Watch<'h> {
         }
     }
 
-    /// The cluster's own entry that ends a lease, unless that was renewed after what the entry has seen.
+    /// Counts a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
     fn expiry(&mut self, note: &LeaseNote, kv_revision: i64) {
         let renewed = self.leases.get(&note.lease);
         if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {
@@ -310,7 +310,7 @@ impl<'h> Watch<'h> {
         }
     }
 
-    /// An auth change takes effect.
+    /// Applies an accepted auth change and counts the coverage points that it hits.
     fn auth_change(&mut self, op: &Op) {
         let before = self.accounts.clone();
         self.accounts.perform(op);
@@ -351,7 +351,7 @@ impl<'h> Watch<'h> {
         self.calls.values().filter(|call| call.is_open)
     }
 
-    /// Open calls with which `user` wants to change auth.
+    /// Returns the in-flight calls with which `user` changes auth.
     fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
         let theirs = |call: &Call<'_>| {
             call.is_open && changes_auth(call.op) && call.bearer(&self.calls) == Some(user)
@@ -363,7 +363,8 @@ impl<'h> Watch<'h> {
             .collect()
     }
 
-    /// Whether some user has [`WRITES_IN_FLIGHT`] open calls that it had the right to `before` and has no more.
+    /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that `before` permitted and the current
+    /// state denies.
     fn most_cut_short(&self, before: &Accounts) -> bool {
         let mut cut: BTreeMap<&Text, usize> = BTreeMap::new();
         for call in self.open().filter(|call| changes(call.op)) {
@@ -378,7 +379,7 @@ impl<'h> Watch<'h> {
     }
 }
 
-/// Whether the call would change keys or auth.
+/// Whether the call changes keys, leases, membership, alarms or auth.
 fn changes(op: &Op) -> bool {
     match op {
         Op::Put { .. }
@@ -400,7 +401,7 @@ fn changes(op: &Op) -> bool {
     }
 }
 
-/// Whether the call asks at once for something that not everybody may know.
+/// Whether the call is a one-shot read that needs authentication while auth is enabled.
 fn reads(op: &Op) -> bool {
     let is_other = matches!(
         op,
@@ -420,7 +421,7 @@ fn reads(op: &Op) -> bool {
     !changes(op) && !is_other
 }
 
-/// Whether the call would change users, roles or the flag.
+/// Whether the call changes users, roles or the auth setting.
 fn changes_auth(op: &Op) -> bool {
     match op {
         Op::AuthEnable {}

@@ -1,4 +1,5 @@
-//! Users, roles, the flag and the auth revision, with the conditions and effects of each auth change.
+//! Model of users, roles, the auth setting and the auth revision, with the preconditions and effects of each auth
+//! change.
 
 use super::fingerprint::Blend;
 use super::refusal::Refusal;
@@ -9,20 +10,21 @@ use imbl::OrdMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The role that may do everything, and the user that must hold it while auth is on.
+/// Name of the role that has all permissions, and of the user that must hold it while auth is enabled.
 const ROOT: &str = "root";
 
-/// A user.
+/// A user's password, roles and epoch in the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct User {
-    /// Id of its password.
+    /// Identifier that stands for the user's password.
     pub password: Text,
     roles: BTreeSet<Text>,
-    /// Auth revision after creation or after the last password change, whichever came later.
+    /// Auth revision after the user's creation or last password change, whichever is later.
     pub renewed: u64,
 }
 
-/// Everything about auth except tokens. A clone shares what it holds.
+/// The model's auth state except for tokens: users, roles, the auth setting and the auth revision. Clones share their
+/// data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Accounts {
     enabled: bool,
@@ -31,7 +33,7 @@ pub(crate) struct Accounts {
     epoch_floor: u64,
     users: OrdMap<Text, Arc<User>>,
     roles: OrdMap<Text, Arc<Vec<Grant>>>,
-    /// The fingerprints of all users and roles, blended.
+    /// XOR of the fingerprints of all users and roles.
     blend: u128,
 }
 
@@ -50,28 +52,30 @@ impl Default for Accounts {
 }
 
 impl Accounts {
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Etcd's auth revision: from 1, one more with each change except AuthEnable.
+    /// Returns etcd's auth revision. It starts at 1 and increases with each auth change except AuthEnable.
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Counts every change, AuthEnable included.
+    /// Returns the auth generation, which counts every auth change including AuthEnable.
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// Auth revision after the last AuthDisable; no epoch lies below it.
+    /// Returns the auth revision after the last AuthDisable, which is the lower bound of every user's epoch.
     pub(crate) fn epoch_floor(&self) -> u64 {
         self.epoch_floor
     }
 
-    /// A number that two states share if they differ at most in which changes made their epochs, and practically never
-    /// otherwise: for whoever knows which tokens are alive, those are equal.
+    /// Returns a hash of the auth state that ignores the users' epochs. Collisions are negligible.
+    ///
+    /// Two states that differ only in their epochs are equivalent for a caller that tracks separately which tokens are
+    /// valid.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut blend = Blend::of("accounts");
         blend.number(u64::from(self.enabled));
@@ -80,24 +84,25 @@ impl Accounts {
         self.blend ^ blend.finish()
     }
 
-    /// The user of this name.
+    /// Returns the user called `name`, if it exists.
     pub(crate) fn user(&self, name: &str) -> Option<&User> {
         self.users.get(name).map(Arc::as_ref)
     }
 
-    /// Whether `password` is the user's. Nothing is the password of a user that there is not.
+    /// Whether user `name` exists and has the password `password`.
     pub(crate) fn is_password(&self, name: &str, password: &str) -> bool {
         self.user(name)
             .is_some_and(|user| user.password == password)
     }
 
-    /// The user's epoch: moved by its creation, its password changes and AuthDisable. `None` if there is no such user.
+    /// Returns the user's epoch, or `None` if there is no such user. Creating the user, changing its password and
+    /// AuthDisable each start a new epoch.
     pub(crate) fn epoch(&self, name: &str) -> Option<u64> {
         self.user(name)
             .map(|user| user.renewed.max(self.epoch_floor))
     }
 
-    /// Whether there is a role of this name.
+    /// Whether the role `name` exists.
     pub(crate) fn knows_role(&self, name: &str) -> bool {
         self.roles.contains_key(name)
     }
@@ -113,7 +118,7 @@ impl Accounts {
             .is_some_and(|user| user.roles.contains(role))
     }
 
-    /// Whether the user may read (or write) every key in the span.
+    /// Whether the user may write (if `to_write`) or read every key in `span`.
     pub(crate) fn allows(&self, name: &str, to_write: bool, span: &Span) -> bool {
         let Some(user) = self.user(name) else {
             return false;
@@ -125,7 +130,7 @@ impl Accounts {
         self.is_admin(name) || is_covered(grants.flat_map(|held| held.iter()), to_write, span)
     }
 
-    /// Every permission that the user holds through a role.
+    /// Returns every permission that the user holds through a role.
     pub(crate) fn grants_of(&self, name: &str) -> Vec<&Grant> {
         let roles = self.user(name).into_iter().flat_map(|user| &user.roles);
         roles
@@ -134,35 +139,35 @@ impl Accounts {
             .collect()
     }
 
-    /// Names of those who hold the role.
+    /// Returns the names of the users that hold `role`.
     pub(crate) fn holders_of(&self, role: &str) -> Vec<Text> {
         let holds = |user: &&Text| self.holds(user, role);
         self.users.keys().filter(holds).cloned().collect()
     }
 
-    /// Whether somebody can still administer: while auth is on, the user `root` must exist and hold the role `root`.
+    /// Whether the cluster can be administered: auth is disabled, or user `root` exists and holds the role `root`.
     pub(crate) fn is_administrable(&self) -> bool {
         !self.enabled || self.is_admin(ROOT)
     }
 
-    /// The user's roles in order.
+    /// Returns the user's roles, sorted by name.
     pub(crate) fn roles_of(&self, name: &str) -> Vec<Text> {
         self.user(name)
             .map(|user| user.roles.iter().cloned().collect())
             .unwrap_or_default()
     }
 
-    /// Every user's name in order.
+    /// Returns all user names, sorted.
     pub(crate) fn user_names(&self) -> Vec<Text> {
         self.users.keys().cloned().collect()
     }
 
-    /// Every role's name in order.
+    /// Returns all role names, sorted.
     pub(crate) fn role_names(&self) -> Vec<Text> {
         self.roles.keys().cloned().collect()
     }
 
-    /// The role's permissions. `root` always shows the right to everything (etcd 3.6).
+    /// Returns the role's permissions. The role `root` always reports access to all keys, as in etcd 3.6.
     pub(crate) fn permissions_of(&self, role: &str) -> Vec<Grant> {
         if role == ROOT {
             let range_end = Text::from("\0");
@@ -176,10 +181,10 @@ impl Accounts {
         self.grants(role)
     }
 
-    /// Whether the change (or listing) can be done, once the caller is known to be allowed to ask.
+    /// Checks the preconditions of an authorised auth call.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let protected = |name: &str| self.enabled && name == ROOT;
         match op {
@@ -196,7 +201,7 @@ impl Accounts {
             Op::GrantRole { user, role } => {
                 self.check_user(user)?;
                 if role == ROOT {
-                    return Ok(()); // It may be granted without existing.
+                    return Ok(()); // The root role can be granted even if it does not exist.
                 }
                 self.check_role(role)
             }
@@ -235,7 +240,7 @@ impl Accounts {
     }
 
     fn check_enable(&self) -> Result<(), Refusal> {
-        // Switching on what is on does nothing, so it needs nothing.
+        // AuthEnable has no effect while auth is enabled, so it has no preconditions then.
         if self.enabled {
             return Ok(());
         }
@@ -251,13 +256,13 @@ impl Accounts {
         refuse_if(!self.roles.contains_key(name), Refusal::RoleNotFound)
     }
 
-    /// Makes a change that [`Accounts::check`] has let pass.
+    /// Applies an auth change that [`Accounts::check`] has accepted.
     pub(crate) fn perform(&mut self, op: &Op) {
         match op {
             Op::AuthEnable {} if self.enabled => {}
             Op::AuthEnable {} => {
                 self.enabled = true;
-                self.generation += 1; // But not the revision.
+                self.generation += 1; // AuthEnable does not change the auth revision.
             }
             Op::AuthDisable {} if !self.enabled => {}
             Op::AuthDisable {} => {
@@ -353,7 +358,7 @@ impl Accounts {
         }
     }
 
-    /// Puts a user in place of the one of that name, or removes it.
+    /// Inserts or replaces the user `name`, or removes it if `user` is `None`.
     fn set_user(&mut self, name: &str, user: Option<User>) {
         if let Some(old) = self.users.get(name) {
             self.blend ^= user_fingerprint(name, old);
@@ -369,7 +374,7 @@ impl Accounts {
         }
     }
 
-    /// Puts a role in place of the one of that name, or removes it.
+    /// Inserts or replaces the role `name`, or removes it if `grants` is `None`.
     fn set_role(&mut self, name: &str, grants: Option<Vec<Grant>>) {
         if let Some(old) = self.roles.get(name) {
             self.blend ^= role_fingerprint(name, old);
@@ -385,7 +390,7 @@ impl Accounts {
         }
     }
 
-    /// Counts one change and gives the auth revision after it.
+    /// Increments the generation and the auth revision, and returns the new revision.
     fn advance(&mut self) -> u64 {
         self.generation += 1;
         self.revision += 1;
@@ -410,7 +415,7 @@ fn user_fingerprint(name: &str, user: &User) -> u128 {
 fn role_fingerprint(name: &str, grants: &[Grant]) -> u128 {
     let mut blend = Blend::of("role");
     blend.text(name);
-    // Their order tells nothing: the rules do not fix it.
+    // Sort the grants, because etcd's rules do not define their order.
     let mut sorted: Vec<&Grant> = grants.iter().collect();
     sorted.sort();
     for grant in sorted {

@@ -1,20 +1,20 @@
-//! Fingerprints of parts of the state. The whole's is the exclusive or of its parts', so a change costs no more than the
-//! part that it touches (Zobrist hashing).
+//! Fingerprints of the model's state. The fingerprint of a state is the XOR of those of its parts, so a change rehashes
+//! only the part that it touches (Zobrist hashing).
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The fingerprint of one part in the making: a kind, then fields in a fixed order.
+/// Builds the fingerprint of one part of the state from a kind and then fields in a fixed order.
 pub(crate) struct Blend(Vec<u8>);
 
 impl Blend {
-    /// A part of this kind.
+    /// Starts the fingerprint of a part of the given kind.
     pub(crate) fn of(kind: &str) -> Blend {
         let mut blend = Blend(Vec::with_capacity(64));
         blend.text(kind);
         blend
     }
 
-    /// Adds a text, with its length, so that no two lists of fields look alike.
+    /// Adds a string with a length prefix, so that different field lists have different encodings.
     pub(crate) fn text(&mut self, text: &str) {
         self.number(text.len() as u64);
         self.0.extend_from_slice(text.as_bytes());
@@ -25,7 +25,7 @@ impl Blend {
         self.0.extend_from_slice(&number.to_le_bytes());
     }
 
-    /// The fingerprint.
+    /// Returns the 128-bit hash of the fields added so far.
     pub(crate) fn finish(&self) -> u128 {
         xxh3_128(&self.0)
     }

@@ -1,4 +1,5 @@
-//! Whether a caller may ask at all: auth off, identity, credential, a signed token's revision, right; in this order.
+//! Authorises calls. The checks run in this order: auth setting, identity, validity of the credential, a JWT's auth
+//! revision, permission.
 
 use super::accounts::Accounts;
 use super::refusal::Refusal;
@@ -7,7 +8,7 @@ use super::{Caller, Model};
 use crate::record::Op;
 
 impl Model {
-    /// Decides whether `caller` may ask for `op`.
+    /// Checks that `caller` is authorised for `op`.
     pub(super) fn admit(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() || matches!(op, Op::AuthStatus {}) {
             return Ok(());
@@ -21,11 +22,11 @@ impl Model {
             .token(login)
             .filter(|_| is_valid)
             .ok_or(Refusal::InvalidToken)?;
-        // Only a certificate can name a user that there is not.
+        // Only a certificate can name a user that does not exist.
         if self.accounts.user(&token.user).is_none() && !touches_keys(op) && !needs_name_alone(op) {
             return Err(Refusal::UserNotFound);
         }
-        // The keys that hang on leases are keys that the call touches.
+        // A call that uses a lease also touches the keys attached to that lease.
         let in_full = &*self.keys.in_full(op);
         let is_old = matches!(caller, Caller::Bearer { .. })
             && token
@@ -40,8 +41,8 @@ impl Model {
         }
     }
 
-    /// Whether a signed token must know the newest auth revision for this: whoever asks for keys needs one that does. Of calls
-    /// about leases those need it that touch keys, except for who may touch all.
+    /// Whether a JWT must claim the current auth revision for `op`. Every call for keys requires that. A lease call
+    /// requires it only if it touches keys and the user is not an administrator.
     fn needs_newest_claim(&self, user: &str, op: &Op, in_full: &Op) -> bool {
         match op {
             Op::LeaseGrant { .. }
@@ -58,23 +59,23 @@ impl Model {
     }
 }
 
-/// Whether the call is about keys, or about the leases on which they hang.
+/// Whether the call concerns keys or leases.
 fn touches_keys(op: &Op) -> bool {
     op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
 }
 
-/// Whether anybody may ask who says who that is: to look after the cluster is everybody's business, to change it is not.
+/// Whether the call needs an authenticated caller but no permission. This applies to calls that inspect the cluster.
 fn needs_name_alone(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
 impl Accounts {
-    /// Whether `user` has the right to ask for `op` while auth is on.
+    /// Whether `user` has the permission for `op` while auth is enabled.
     pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
         match op {
             Op::AuthStatus {} | Op::Login { .. } => true,
             _ if needs_name_alone(op) => true,
-            // What keys hang on a lease accounts do not know: see `Keyspace::in_full`.
+            // The accounts do not know which keys are attached to a lease. `Keyspace::in_full` adds those keys.
             Op::LeaseGrant { .. }
             | Op::LeaseRevoke { .. }
             | Op::LeaseKeepAlive { .. }
@@ -90,8 +91,8 @@ impl Accounts {
         }
     }
 
-    /// Whether `user` has the right to every key that the data call `op` names. Of a transaction both branches count,
-    /// whichever will run, because otherwise the answer would tell how its comparisons went.
+    /// Whether `user` has the permission for every key in the key-value call `op`. Both branches of a transaction
+    /// count, because the response would otherwise reveal the result of its comparisons.
     fn may_touch(&self, user: &str, op: &Op) -> bool {
         let may_read = |key: &str, end: &str| self.allows(user, false, &Span::new(key, end));
         let may_write = |key: &str, end: &str| self.allows(user, true, &Span::new(key, end));

@@ -1,4 +1,4 @@
-//! What leases do to keys, and which keys a call touches because of them.
+//! Effects of leases on keys, and the keys that a call touches through its leases.
 
 use super::keyspace::Keyspace;
 use super::leases::Lease;
@@ -7,8 +7,10 @@ use crate::text::Text;
 use std::borrow::Cow;
 
 impl Keyspace {
-    /// The call with every key that it touches: also those that hang on its leases, each as a put or a get of its own.
-    /// Whoever attaches a key, renews or revokes decides when the others go, and must be able to write them all.
+    /// Expands `op` with an explicit put or get for each key that it touches through a lease, for permission checks.
+    ///
+    /// Attaching a key, renewing and revoking all affect when the lease's keys are deleted, so they need write
+    /// permission on all of those keys.
     pub(crate) fn in_full<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         if !op.is_about_leases() {
             return Cow::Borrowed(op);
@@ -41,7 +43,7 @@ impl Keyspace {
                     failure: each(failure),
                 });
             }
-            // To have a lease, and to ask for its time, any identity will do.
+            // Granting a lease and reading its TTL need an authenticated caller, but no permission.
             _ => Vec::new(),
         };
         Cow::Owned(Op::Txn {
@@ -61,12 +63,12 @@ impl Keyspace {
         }
     }
 
-    /// A put of every key that hangs on the lease.
+    /// Returns a put for each key that is attached to `lease`.
     fn written_with(&self, lease: i64) -> Vec<Op> {
         self.leases.keys(lease).into_iter().map(put).collect()
     }
 
-    /// Carries out a grant, a revocation or a renewal, as the entry at `index`.
+    /// Executes a lease grant, revocation or renewal as the entry at `index`.
     pub(super) fn perform_on_lease(&mut self, index: u64, op: &Op) -> Reply {
         let ttl = match op {
             Op::LeaseGrant { lease, ttl } => {
@@ -98,7 +100,7 @@ impl Keyspace {
         }
     }
 
-    /// Ends a lease that was not renewed in time, unless it has been renewed since that was found.
+    /// Applies a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
     pub(super) fn expire_lease(&mut self, note: &LeaseNote) {
         let held = self.leases.held.get(&note.lease);
         if held.is_some_and(|lease| lease.renewed_index == note.renewed_index) {
@@ -106,7 +108,7 @@ impl Keyspace {
         }
     }
 
-    /// Ends a lease and deletes its keys, all at one revision.
+    /// Removes a lease and deletes its keys, all in one revision.
     fn end(&mut self, lease: i64) {
         let success = self.leases.keys(lease).into_iter().map(delete).collect();
         self.perform(&Op::Txn {
@@ -117,7 +119,7 @@ impl Keyspace {
         self.leases.held.remove(&lease);
     }
 
-    /// Answers a question about leases.
+    /// Returns the response to a LeaseTimeToLive or Leases call.
     pub(super) fn look_up_lease(&self, op: &Op) -> Reply {
         let mut reply = Reply {
             revision: self.revision(),
@@ -184,7 +186,7 @@ mod tests {
     const BOB: Caller = Caller::Bearer { login: 101 };
     const ROOT: Caller = Caller::Bearer { login: 102 };
 
-    /// Auth is on; alice writes [a, c) and reads a, bob writes [b, d).
+    /// Returns a model with auth enabled, in which alice may write `[a, c)` and read `a`, and bob may write `[b, d)`.
     fn model() -> Model {
         let mut model = Model::new();
         let mut index = 0;

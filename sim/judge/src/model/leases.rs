@@ -1,4 +1,4 @@
-//! Leases, and which keys hang on them. When a lease ends of itself the log says: this knows no clock.
+//! Model of leases and their attached keys. It has no clock: log entries determine when a lease expires.
 
 use super::fingerprint::Blend;
 use super::refusal::Refusal;
@@ -6,19 +6,19 @@ use crate::record::Op;
 use crate::text::Text;
 use imbl::OrdMap;
 
-/// Longest time for which a lease is granted, seconds (etcd's `server/lease/lessor.go`).
+/// Maximum lease TTL, in seconds (etcd's `server/lease/lessor.go`).
 pub(super) const TTL_MAX: i64 = 9_000_000_000;
 
-/// A lease.
+/// A live lease in the model.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lease {
-    /// Seconds.
+    /// Granted TTL, in seconds.
     pub(super) ttl: i64,
-    /// Index of the last renewal, or of the grant.
+    /// Log index of the last renewal, or of the grant.
     pub(super) renewed_index: u64,
 }
 
-/// Every lease that has not ended, and the lease of each key that has one.
+/// All live leases, and the lease to which each leased key is attached.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leases {
     pub(super) held: OrdMap<i64, Lease>,
@@ -26,7 +26,7 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    /// Makes the key hang on this lease, 0 for none.
+    /// Attaches `key` to `lease`, or detaches it if `lease` is 0.
     pub(super) fn attach(&mut self, key: &Text, lease: i64) {
         if lease != 0 {
             self.of_keys.insert(key.clone(), lease);
@@ -35,18 +35,18 @@ impl Leases {
         }
     }
 
-    /// The lease of a key, 0 for none.
+    /// Returns the lease of `key`, or 0 if it has none.
     pub(super) fn of(&self, key: &str) -> i64 {
         self.of_keys.get(key).copied().unwrap_or(0)
     }
 
-    /// The keys that hang on a lease, in order.
+    /// Returns the keys attached to `lease`, sorted.
     pub(super) fn keys(&self, lease: i64) -> Vec<Text> {
         let attached = self.of_keys.iter().filter(|(_, of_key)| **of_key == lease);
         attached.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Whether what the call says of a lease can be done.
+    /// Checks the call's lease preconditions: the TTL limit, and whether the lease must or must not exist.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let is_known = |lease: &i64| self.held.contains_key(lease);
         match op {
@@ -62,7 +62,7 @@ impl Leases {
         }
     }
 
-    /// A number that two states share if they hold the same leases with the same keys; 0 without any.
+    /// Returns a hash of the leases and their attached keys, or 0 if there are none.
     pub(super) fn fingerprint(&self) -> u128 {
         let held = self.held.iter().map(|(id, lease)| {
             let mut blend = Blend::of("lease");

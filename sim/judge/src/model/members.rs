@@ -1,4 +1,4 @@
-//! Who has come to the cluster since the beginning, and who has left it. Which members have started the judge does not know.
+//! Model of membership changes and NOSPACE alarms. It does not track which members have started.
 
 use super::refusal::Refusal;
 use crate::record::Op;
@@ -7,20 +7,21 @@ use imbl::OrdSet;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
-    /// The members that the cluster was created with; empty if they are unknown.
+    /// The cluster's initial members. Empty if they are unknown.
     pub(super) founders: OrdSet<u64>,
     added: OrdSet<u64>,
-    /// Those that were added and have no vote yet.
+    /// Added members that have not been promoted to voters.
     learners: OrdSet<u64>,
     removed: OrdSet<u64>,
-    /// Those whose stores have no space left, members or not.
+    /// Nodes with an active NOSPACE alarm, whether or not they are members.
     full: OrdSet<u64>,
-    /// Those of whom that was said before they came to the cluster. They have another id since, so nobody takes it back.
+    /// Nodes whose NOSPACE alarm was raised before they joined. Joining gives a node a new id, so no later call disarms
+    /// that alarm.
     full_as_strangers: OrdSet<u64>,
 }
 
 impl Members {
-    /// Names of the current members, in order; none if the founders are unknown.
+    /// Returns the names of the current members in order, or an empty list if the initial members are unknown.
     pub(super) fn names(&self) -> Vec<Text> {
         if self.founders.is_empty() {
             return Vec::new();
@@ -36,7 +37,7 @@ impl Members {
             .collect()
     }
 
-    /// Whether a change can be made, if its caller may ask for it.
+    /// Checks the preconditions of an authorised membership change.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         match op {
             Op::MemberAdd { new, .. } if self.added.contains(new) => Err(Refusal::MemberKnown),
@@ -53,7 +54,7 @@ impl Members {
         }
     }
 
-    /// Whether there is space for what the call would write.
+    /// Rejects a call that may write new data while a NOSPACE alarm is active.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
         let has_space = self.full.is_empty() && self.full_as_strangers.is_empty();
         if has_space || !writes(op) {
@@ -62,7 +63,7 @@ impl Members {
         Err(Refusal::NoSpace)
     }
 
-    /// Makes a change that has been let pass.
+    /// Applies an accepted membership or alarm change.
     pub(super) fn perform(&mut self, op: &Op) {
         match op {
             Op::MemberAdd { new, learner } => {
@@ -94,7 +95,7 @@ impl Members {
     }
 }
 
-/// Whether the call may write something new; of a transaction both branches count.
+/// Whether the call may write new data. Both branches of a transaction count.
 fn writes(op: &Op) -> bool {
     match op {
         Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
@@ -109,7 +110,7 @@ fn writes(op: &Op) -> bool {
 mod tests {
     use super::*;
 
-    /// Asks for these one after the other, and makes those changes that can be made.
+    /// Checks each change in turn, applies it if it is accepted, and returns the results.
     fn changes<const N: usize>(ops: [Op; N]) -> [Result<(), Refusal>; N] {
         let mut members = Members::default();
         ops.map(|op| {
@@ -167,7 +168,7 @@ mod tests {
             assert_eq!(members.check_space(&txn(grant.clone())), refused);
             assert_eq!(members.check_space(&Op::LeaseRevoke { lease: 1 }), Ok(()));
         }
-        // It may be said of anybody.
+        // An alarm can be raised for any node, even a removed one.
         assert_eq!(members.check(&raise(2)), Ok(()));
         let add = add(4, true);
         for (change, refused) in [

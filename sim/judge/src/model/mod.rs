@@ -1,8 +1,8 @@
-//! What a correct cluster does with each log entry and each read: the judge's own statement of the rules.
+//! Reference model: the checker's own definition of how a correct cluster handles each log entry and each read.
 //!
-//! It is written from the rules' text alone, shares no code with the server, and is naive on purpose: where the server
-//! keeps caches and interval trees, this walks over lists. It knows nothing of members, times or clients; what they
-//! observed is compared with it in [`crate::checker`].
+//! The model is written from the documented rules alone and shares no code with the server. It is deliberately naive,
+//! and scans lists where the server uses caches and interval trees. It does not model individual members, time or
+//! clients. [`crate::checker`] compares their observations with it.
 
 mod accounts;
 mod fingerprint;
@@ -31,17 +31,17 @@ use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRu
 use members::Members;
 use tokens::Tokens;
 
-/// Who asks, as the log entry says it.
+/// The identity of a call's sender, as recorded in the log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
-    /// Nobody in particular.
+    /// A caller without a credential.
     Anonymous,
-    /// The bearer of a login's token.
+    /// A caller that presents a token or a certificate.
     Bearer {
         /// Call number of the login.
         login: u64,
     },
-    /// The bearer of a token who has been waiting for a lock or an election. The token's age does not matter any more.
+    /// A token holder that is waiting for a lock or an election. The token's expiry no longer applies.
     Waiter {
         /// Call number of the login.
         login: u64,
@@ -49,7 +49,7 @@ pub(crate) enum Caller {
 }
 
 impl Caller {
-    /// The same caller after it has begun to wait for a lock or an election.
+    /// Returns this caller as a waiter for a lock or an election.
     pub(crate) fn waiting(self) -> Caller {
         match self {
             Caller::Bearer { login } => Caller::Waiter { login },
@@ -58,8 +58,8 @@ impl Caller {
     }
 }
 
-/// Replicated state after one log index. It is persistent: a clone shares everything with its original and costs nothing
-/// worth counting, whatever it holds.
+/// Reference model of the replicated state after one log index. It uses persistent data structures, so cloning is cheap
+/// at any size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     accounts: Accounts,
@@ -70,12 +70,12 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// The state of a new cluster.
+    /// Creates the state of a new cluster.
     pub(crate) fn new() -> Self {
         Model::default()
     }
 
-    /// The state of a new cluster with these limits on tokens.
+    /// Creates the state of a new cluster with the given token limits.
     pub(crate) fn with_rules(rules: TokenRules) -> Self {
         Model {
             tokens: Tokens::new(rules),
@@ -83,44 +83,44 @@ impl Model {
         }
     }
 
-    /// Sets the members that the cluster was created with. Without them, the model lists no members.
+    /// Sets the cluster's initial members. Until they are set, the model lists no members.
     pub(crate) fn set_founders(&mut self, founders: impl IntoIterator<Item = u64>) {
         self.members.founders = founders.into_iter().collect();
     }
 
-    /// Users, roles and the flag.
+    /// Returns the users, the roles and the auth setting.
     pub(crate) fn accounts(&self) -> &Accounts {
         &self.accounts
     }
 
-    /// Keys and values.
+    /// Returns the key-value store.
     pub(crate) fn keys(&self) -> &Keyspace {
         &self.keys
     }
 
-    /// Newest key-value revision; 1 for an empty store.
+    /// Returns the current key-value revision, which is 1 for an empty store.
     pub(crate) fn kv_revision(&self) -> i64 {
         self.keys.revision()
     }
 
-    /// Every user's passwords and epochs so far.
+    /// Returns the history of every user's passwords and epochs.
     pub(crate) fn passwords(&self) -> &Passwords {
         &self.passwords
     }
 
-    /// Decides a call and carries it out. Logins are not decided here: see [`Model::issue`].
+    /// Decides a call and executes it if it is accepted. Logins use [`Model::issue`] instead.
     ///
     /// # Errors
-    /// The refusal that the caller must see; nothing has changed then.
+    /// Returns the error that the caller must receive. The state is then unchanged.
     pub(crate) fn apply(&mut self, index: u64, caller: Caller, op: &Op) -> Result<Reply, Refusal> {
         self.decide(caller, op)?;
         Ok(self.perform(index, op))
     }
 
-    /// Decides a call without carrying it out: first whether the caller may, then whether it can be done.
+    /// Decides a call without executing it. Checks the caller's authorisation first, then the call's preconditions.
     ///
     /// # Errors
-    /// The refusal that the caller must see.
+    /// Returns the error that the caller must receive.
     pub(crate) fn decide(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if let Some(place) = op.place() {
             return self.decide(caller, &place);
@@ -131,27 +131,29 @@ impl Model {
         self.members.check(op)
     }
 
-    /// Whether a call can be done, once its caller is known to be allowed to ask. Who the members are is left out: without
-    /// their records, nobody knows.
+    /// Checks the preconditions of an authorised call against the keys and the accounts. Membership is not checked,
+    /// because it is unknown without the members' records.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         self.keys.check(op)?;
         self.accounts.check(op)
     }
 
-    /// Answers a call that changes nothing.
+    /// Decides a read-only call and returns its response.
     ///
     /// # Errors
-    /// The refusal that the caller must see.
+    /// Returns the error that the caller must receive.
     pub(crate) fn read(&self, caller: Caller, op: &Op) -> Result<Reply, Refusal> {
         self.decide(caller, op)?;
         Ok(self.look_up(op))
     }
 
-    /// Issues the token of `login`, which presented `password` for `user`, at `index`. `since` is the first index whose
-    /// state the login may have been compared with. Gives whether the password was right at any index in between.
+    /// Issues a simple token at `index` for `login`, which presented `password` for `user`.
+    ///
+    /// `since` is the first index at which the password may have been compared. Returns whether the password was
+    /// correct at any index from `since` to `index`.
     pub(crate) fn issue(
         &mut self,
         index: u64,
@@ -166,7 +168,8 @@ impl Model {
         was_right
     }
 
-    /// The same for a signed token, which claims the auth revision at `index`.
+    /// Issues a JWT that claims the auth revision at `index`. Returns whether the password was correct at any index
+    /// from `since` to `index`.
     pub(crate) fn sign(
         &mut self,
         index: u64,
@@ -182,7 +185,7 @@ impl Model {
         was_right
     }
 
-    /// Takes note of a signed token of which nothing is known but what it says. A forged one is none.
+    /// Registers a JWT of which only the claims are known. A forged JWT is ignored.
     pub(crate) fn know(&mut self, signed: &Signed) {
         if !signed.forged {
             let token = Token {
@@ -200,7 +203,7 @@ impl Model {
         }
     }
 
-    /// Takes note of a certificate that names `user`, under a number that no call has.
+    /// Registers a client certificate for `user`. `number` must differ from every call number.
     pub(crate) fn certify(&mut self, number: u64, user: &str) {
         let certificate = Token {
             is_certificate: true,
@@ -223,7 +226,7 @@ impl Model {
         }
     }
 
-    /// Carries out a call that [`Model::decide`] has let pass, as the entry at `index`.
+    /// Executes a call that [`Model::decide`] has accepted, as the entry at `index`.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
             Op::Put { .. }
@@ -285,23 +288,23 @@ impl Model {
         }
     }
 
-    /// Carries out the cluster's own expiry of a lease.
+    /// Applies a `lease-expire` entry.
     pub(crate) fn expire_lease(&mut self, note: &LeaseNote) {
         self.keys.expire_lease(note);
     }
 
-    /// The token of a login, if the log says that it was issued.
+    /// Returns the token of `login`, if one was issued.
     pub(crate) fn token(&self, login: u64) -> Option<&Token> {
         self.tokens.get(login)
     }
 
-    /// Whether the token of `login` is good now: it has not ended, and its user is in an epoch that it belongs to.
+    /// Whether the token of `login` is valid: it has not been invalidated, and it belongs to its user's current epoch.
     pub(crate) fn is_alive(&self, login: u64) -> bool {
         self.token(login).is_some_and(|token| token.end.is_none())
             && self.is_of_current_epoch(login)
     }
 
-    /// Whether the user of the token of `login` is in an epoch that the token belongs to, even if the token has expired.
+    /// Whether the token of `login` belongs to its user's current epoch, regardless of its expiry.
     fn is_of_current_epoch(&self, login: u64) -> bool {
         let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {
@@ -312,7 +315,7 @@ impl Model {
             let of_epoch = token.epochs.contains(&epoch);
             match token.claim {
                 None => of_epoch,
-                // A revision that has not come yet cannot have been told to whoever signed it.
+                // The signer cannot have known an auth revision that does not exist yet.
                 Some(claim) => {
                     let is_claimed = (epoch..=self.accounts.revision()).contains(&claim);
                     is_claimed && (of_epoch || token.epochs.is_empty())
@@ -321,25 +324,25 @@ impl Model {
         })
     }
 
-    /// Counts the tokens that have ended so far.
+    /// Returns the number of tokens that have been invalidated so far.
     pub(crate) fn tokens_ended(&self) -> u64 {
         self.tokens.ended
     }
 
-    /// Whether a login of `user` would be given a token, as far as the limits go.
+    /// Whether the token limits allow another token for `user`.
     pub(crate) fn has_room(&self, user: &str) -> bool {
         self.tokens.has_room(user)
     }
 
-    /// Takes note of reports of use, the entry at `index`. One for a token that has ended says nothing.
+    /// Applies the `token-refresh` entry at `index`. A refresh of an invalidated token has no effect.
     pub(crate) fn refresh(&mut self, index: u64, notes: &[TokenNote]) {
         for note in notes {
             self.tokens.refresh(note.login_index, index);
         }
     }
 
-    /// Expires tokens, the entry at `index`: those whose use has not been reported since the entry was proposed. Gives
-    /// the logins whose tokens have ended by it.
+    /// Applies the `token-expire` entry at `index`, and returns the logins whose tokens it expired. A token that was
+    /// refreshed after the entry was proposed stays valid.
     pub(crate) fn expire(&mut self, index: u64, notes: &[TokenNote]) -> Vec<u64> {
         let mut ended = Vec::new();
         for note in notes {

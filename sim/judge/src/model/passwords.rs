@@ -1,4 +1,5 @@
-//! Which password each user had, and in which epoch, at every index so far: what a login may have been compared with.
+//! History of each user's passwords and epochs by log index. It determines which passwords a login may have been
+//! compared with.
 
 use super::accounts::Accounts;
 use crate::record::Op;
@@ -6,24 +7,24 @@ use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::ops::RangeInclusive;
 
-/// What held from an index on.
+/// A user's password and epoch from a log index on.
 #[derive(Clone, Debug)]
 struct Since {
     index: u64,
-    /// Password and epoch without the floor; `None`: no such user.
+    /// The password and the epoch before the AuthDisable floor is applied. `None` if the user was deleted.
     user: Option<(Text, u64)>,
 }
 
-/// Every user's passwords and epochs, by index.
+/// History of every user's passwords and epochs, by log index.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Passwords {
     users: OrdMap<Text, Vector<Since>>,
-    /// From which index on no epoch lay below which auth revision.
+    /// Log index of each AuthDisable, and the minimum epoch from that index on.
     floors: Vector<(u64, u64)>,
 }
 
 impl Passwords {
-    /// Takes note of what `op`, the entry at `index`, left in `accounts`.
+    /// Records the effect of `op`, the entry at `index`. `accounts` is the state after that entry.
     pub(super) fn note(&mut self, index: u64, op: &Op, accounts: &Accounts) {
         match op {
             Op::UserAdd { user, .. }
@@ -42,7 +43,7 @@ impl Passwords {
         }
     }
 
-    /// The user's epochs within `window` in which `password` was the user's, oldest first.
+    /// Returns the user's epochs within `window` in which `password` was correct, oldest first.
     pub(crate) fn epochs_with(
         &self,
         user: &str,
@@ -67,7 +68,7 @@ impl Passwords {
         epochs
     }
 
-    /// The last index in `window` at which `password` was the user's.
+    /// Returns the last index in `window` at which `password` was the user's password.
     pub(crate) fn last_with(
         &self,
         user: &str,
@@ -78,7 +79,8 @@ impl Passwords {
         stretches.iter().map(|(stretch, _)| *stretch.end()).max()
     }
 
-    /// The parts of `window` in which `password` was the user's, each with its epoch without the floor.
+    /// Returns the intervals of `window` in which `password` was correct, each with its epoch before the AuthDisable
+    /// floor is applied.
     fn stretches_with(
         &self,
         user: &str,
@@ -173,7 +175,7 @@ mod tests {
             user,
         });
         for (index, op) in [(12, &add), (13, &grant), (14, &Op::AuthEnable {})] {
-            model.perform(index, op); // Auth revision 8 in the end.
+            model.perform(index, op); // The auth revision ends at 8.
         }
         model.perform(15, &Op::AuthDisable {});
         let epochs = |window| model.passwords().epochs_with("alice", "old", window);

@@ -1,81 +1,82 @@
-//! The refusals that the rules know, with etcd's texts (`api/v3rpc/rpctypes/error.go`).
+//! The errors that the model knows, with etcd's texts (`api/v3rpc/rpctypes/error.go`).
 
-/// Why a call is refused.
+/// An etcd error with which a member rejects a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Refusal {
-    /// No identity, or an empty name.
+    /// The caller is anonymous, or the request has an empty user name.
     UserEmpty,
-    /// The token was never good, or has died.
+    /// The token was never valid, or is no longer valid.
     InvalidToken,
-    /// A signed token claims an older auth revision than that of the state that is asked for keys. With any other credential
-    /// no reason to refuse anything.
+    /// A call for keys presented a JWT whose auth revision is older than the current one. This error is never correct
+    /// for other credentials.
     OldRevision,
-    /// The caller lacks the right.
+    /// The caller lacks the permission.
     PermissionDenied,
-    /// AuthEnable without a user `root`.
+    /// AuthEnable was called while the user `root` does not exist.
     NoRootUser,
-    /// AuthEnable while `root` lacks the role `root`.
+    /// AuthEnable was called while the user `root` lacks the role `root`.
     NoRootRole,
-    /// UserAdd of a known name.
+    /// UserAdd named a user that already exists.
     UserExists,
-    /// No such user.
+    /// The user does not exist.
     UserNotFound,
-    /// RoleAdd of a known name.
+    /// RoleAdd named a role that already exists.
     RoleExists,
-    /// No such role.
+    /// The role does not exist.
     RoleNotFound,
-    /// RoleAdd of an empty name.
+    /// RoleAdd was called with an empty name.
     RoleEmpty,
-    /// Unknown user or wrong password.
+    /// A login named an unknown user or presented a wrong password.
     AuthFailed,
-    /// Login while auth is off.
+    /// A login was attempted while auth is disabled.
     NotEnabled,
-    /// A protected name, or a range that holds no key.
+    /// The call would delete the user or role `root` or revoke that role from that user while auth is enabled, or it
+    /// grants an empty key range.
     InvalidManagement,
-    /// RevokeRole of a role that the user does not hold.
+    /// RevokeRole named a role that the user does not hold.
     RoleNotGranted,
-    /// RevokePermission of a permission that the role does not hold.
+    /// RevokePermission named a permission that the role does not hold.
     PermissionNotGranted,
-    /// A read at a revision that does not exist yet.
+    /// A read or a compaction requested a revision that does not exist yet.
     FutureRevision,
-    /// A read at a revision that has been compacted, or a compaction that takes nothing away.
+    /// A read requested a compacted revision, or a compaction would remove nothing.
     Compacted,
-    /// A write while some member has no space.
+    /// A write was attempted while a NOSPACE alarm is active.
     NoSpace,
-    /// A login while there are as many tokens as there may be.
+    /// A login would exceed the limit on the total number of tokens.
     TooManyTokens,
-    /// No such lease.
+    /// The lease does not exist.
     LeaseNotFound,
-    /// LeaseGrant of a known id.
+    /// LeaseGrant named a lease id that already exists.
     LeaseExists,
-    /// LeaseGrant for longer than any lease may live.
+    /// LeaseGrant requested more than the maximum TTL.
     LeaseTooLong,
-    /// No such member, or no more.
+    /// The member does not exist or has been removed.
     MemberNotFound,
-    /// MemberAdd of a machine that belongs to the cluster.
+    /// MemberAdd named a node that is already a member.
     MemberKnown,
-    /// MemberPromote of a member that has a vote.
+    /// MemberPromote named a member that is already a voter.
     NotALearner,
-    /// MemberAdd of a learner beside another one.
+    /// MemberAdd would add a second learner.
     TooManyLearners,
-    /// MemberPromote of a learner that has not caught up.
+    /// MemberPromote named a learner that has not caught up with the leader.
     LearnerLags,
-    /// Those members that have started would be no majority.
+    /// After the membership change, the started members would not form a quorum.
     NotEnoughStarted,
-    /// MoveLeader at a member that does not lead.
+    /// MoveLeader was sent to a member that is not the leader.
     NotLeader,
-    /// MoveLeader to a member without a vote, or to none.
+    /// MoveLeader named a learner or an unknown member as the new leader.
     BadTransferee,
-    /// A login at a member that cannot sign tokens.
+    /// A login was sent to a member that can verify but not sign JWTs.
     VerifyOnly,
-    /// A put that keeps the value or the lease of a key that does not exist.
+    /// A put with `ignore_value` or `ignore_lease` named a key that does not exist.
     KeyNotFound,
-    /// Leader of an election without candidates.
+    /// A Leader call named an election that has no candidates.
     NobodyElected,
 }
 
 impl Refusal {
-    /// Every refusal.
+    /// All variants of this enum.
     pub const ALL: [Refusal; 34] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
@@ -113,7 +114,7 @@ impl Refusal {
         Refusal::NobodyElected,
     ];
 
-    /// Whether it says who the members are, or how they are, and nothing else.
+    /// Whether the error depends only on the membership, the members' health or the leadership.
     pub(crate) fn is_about_members(self) -> bool {
         matches!(
             self,
@@ -127,12 +128,13 @@ impl Refusal {
         ) || self.is_about_leadership()
     }
 
-    /// Whether it says who leads, or who could. That the model does not know; but whoever is told of it was let in.
+    /// Whether the error depends on which member is or can become the leader. The model does not track that, but such
+    /// an error implies that the caller was authorised.
     pub(crate) fn is_about_leadership(self) -> bool {
         matches!(self, Refusal::NotLeader | Refusal::BadTransferee)
     }
 
-    /// The text, without etcd's prefix.
+    /// Returns the error's text without etcd's prefix.
     pub fn text(self) -> &'static str {
         match self {
             Refusal::UserEmpty => "user name is empty",
@@ -154,7 +156,7 @@ impl Refusal {
             Refusal::FutureRevision => "required revision is a future revision",
             Refusal::Compacted => "required revision has been compacted",
             Refusal::NoSpace => "database space exceeded",
-            // Etcd has no such limit; its text for another one is what its clients know.
+            // etcd has no token limit. This is its text for overload, which its clients recognise.
             Refusal::TooManyTokens => "too many requests",
             Refusal::LeaseNotFound => "requested lease not found",
             Refusal::LeaseExists => "lease already exists",
@@ -177,15 +179,15 @@ impl Refusal {
         }
     }
 
-    /// The refusal with this text.
+    /// Returns the error whose unprefixed text is `text`.
     pub fn from_text(text: &str) -> Option<Refusal> {
         Refusal::ALL
             .into_iter()
             .find(|refusal| refusal.text() == text)
     }
 
-    /// The refusal in a gRPC message, which carries etcd's prefix and, for the key-value store, a second one; what only the
-    /// store of users says has a prefix of its own.
+    /// Parses a gRPC status message. Strips etcd's `etcdserver: ` prefix and then the `mvcc: ` or `auth: ` prefix, if
+    /// present.
     pub fn from_message(message: &str) -> Option<Refusal> {
         let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
         let inner = text.strip_prefix("mvcc: ");

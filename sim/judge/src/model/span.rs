@@ -1,25 +1,25 @@
-//! Ranges of keys, and whether a list of grants covers one: by laying the grants' pieces side by side, with none of the
-//! structures that a fast implementation would use.
+//! Key ranges, and the check whether a list of grants covers one. The check sorts and scans the grants, and
+//! deliberately uses none of the data structures of a fast implementation.
 
 use crate::record::{Grant, GrantKind};
 
-/// The range end that means "everything from the key on".
+/// The `range_end` value that means all keys from `key` on.
 const OPEN_END: &str = "\0";
 
-/// The keys from a first one up to, but not including, an end.
+/// A half-open range of keys, which may be unbounded above.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     first: Vec<u8>,
-    /// `None`: no end.
+    /// Exclusive end of the range, or `None` if it is unbounded.
     end: Option<Vec<u8>>,
 }
 
 impl Span {
-    /// The range that `key` and `range_end` name in a request or a grant.
+    /// Creates the range that `key` and `range_end` denote in a request or a grant.
     pub fn new(key: &str, range_end: &str) -> Span {
         let first = key.as_bytes().to_vec();
         let end = match range_end {
-            // The next string after a key is the key with a zero byte behind it.
+            // The successor of a key is the key followed by a zero byte.
             "" => Some([key.as_bytes(), &[0]].concat()),
             OPEN_END => None,
             end => Some(end.as_bytes().to_vec()),
@@ -27,22 +27,22 @@ impl Span {
         Span { first, end }
     }
 
-    /// Whether no key can lie in it.
+    /// Whether the range can contain no key.
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.first)
     }
 
-    /// Whether `key` lies in it.
+    /// Whether the range contains `key`.
     pub fn contains(&self, key: &str) -> bool {
         key.as_bytes() >= self.first.as_slice() && !self.ends_before(key)
     }
 
-    /// Whether it has no end.
+    /// Whether the range is unbounded above.
     pub fn is_open(&self) -> bool {
         self.end.is_none()
     }
 
-    /// Whether every key of `other` lies in it.
+    /// Whether the range contains every key of `other`.
     pub fn covers(&self, other: &Span) -> bool {
         let reaches = match (&self.end, &other.end) {
             (None, _) => true,
@@ -52,7 +52,7 @@ impl Span {
         self.first <= other.first && reaches
     }
 
-    /// Whether they have a key in common, or one begins where the other ends.
+    /// Whether the two ranges overlap or are adjacent.
     pub fn touches(&self, other: &Span) -> bool {
         let reaches = |one: &Span, other: &Span| match &one.end {
             None => true,
@@ -61,7 +61,7 @@ impl Span {
         reaches(self, other) && reaches(other, self)
     }
 
-    /// Whether it ends at or before `key`.
+    /// Whether the range ends at or before `key`.
     pub fn ends_before(&self, key: &str) -> bool {
         self.end
             .as_ref()
@@ -69,12 +69,12 @@ impl Span {
     }
 }
 
-/// Whether `key` and `range_end` may stand in a grant.
+/// Whether `key` and `range_end` form a valid range for a grant.
 pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
     !key.is_empty() && !Span::new(key, range_end).is_empty()
 }
 
-/// Whether `grants` together give the right to read (or write) every key in `span`.
+/// Whether `grants` together permit writing (if `to_write`) or reading every key in `span`.
 pub(super) fn is_covered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,
@@ -90,7 +90,7 @@ pub(super) fn is_covered<'a>(
         .map(|grant| Span::new(&grant.key, &grant.range_end))
         .collect();
     pieces.sort_by(|a, b| a.first.cmp(&b.first));
-    // Where nothing is asked for, the key with which it begins decides.
+    // For an empty range, the permission on its start key decides.
     let first_key = Span {
         first: span.first.clone(),
         end: Some([&span.first[..], &[0]].concat()),

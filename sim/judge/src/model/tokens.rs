@@ -1,67 +1,73 @@
-//! Simple tokens as the log has them: given by logins, refreshed by reports of their use, and ended by expiry, by room
-//! that is made for later logins, or by what moves their user's epoch. Signed tokens are noted here, and are none of theirs.
+//! Model of simple tokens. A login issues a token and log entries refresh it. It is invalidated by expiry, by eviction
+//! for a later login, or by a change of its user's epoch.
+//!
+//! JWTs and certificates are also registered here, but are never refreshed or evicted and do not count towards the
+//! limits.
 
 use crate::record::TokenRules;
 use crate::text::Text;
 use imbl::{OrdMap, OrdSet};
 
-/// A token that the log says was issued.
+/// A credential known to the model: a simple token, a JWT or a client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Token {
-    /// Whom it names.
+    /// Name of the user that the token identifies.
     pub user: Text,
-    /// Index of the login's entry.
+    /// Log index of the login's entry.
     pub index: u64,
-    /// Auth revision at that index.
+    /// Auth revision at the login's entry.
     pub auth_revision: u64,
-    /// Epochs of the user in which the presented password was the user's, within the login's interval. The token is
-    /// good while the user's epoch is one of them, wherever it was really minted (property P6).
+    /// The user's epochs during the login in which the presented password was correct. The token is valid while the
+    /// user's epoch is one of these, regardless of the epoch in which it was really issued (P6).
     pub epochs: Vec<u64>,
-    /// For a signed token: the auth revision that it claims. Nobody keeps such a token, so nothing but its claims and its
-    /// user's epoch can end it. One that was signed outside of the cluster, or whose login is still to come, has no `epochs`.
+    /// The auth revision that a JWT claims, or `None` for other credentials.
+    ///
+    /// The cluster does not store JWTs, so only their claims and their user's epoch can invalidate them. `epochs` is
+    /// empty for a JWT that was signed outside the cluster or whose login has not been replayed yet.
     pub claim: Option<u64>,
-    /// Whether it is no token, but a certificate: whoever issued that ends it, and nothing that happens here.
+    /// Whether this credential is a client certificate. Only its issuer can invalidate a certificate, so it stays valid
+    /// in the model.
     pub is_certificate: bool,
-    /// Reports of use so far. An expiry counts only if its proposer had seen as many.
+    /// Number of refreshes so far. An expiry entry takes effect only if its proposer had seen the same number.
     pub refreshes: u64,
-    /// Index of the last report of use, or of the login.
+    /// Log index of the last refresh, or of the login.
     pub refreshed_at: u64,
-    /// What ended it, if it has ended.
+    /// The token's invalidation, if it has happened.
     pub end: Option<End>,
 }
 
-/// The end of a token.
+/// The log index at which a token was invalidated, and the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct End {
-    /// Index of the entry that ended it.
+    /// Index of the entry that invalidated the token.
     pub index: u64,
-    /// What ended it.
+    /// Cause of the invalidation.
     pub why: Ending,
 }
 
-/// Why a token has ended.
+/// The cause of a token's invalidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// It was not used for long.
+    /// The token was unused for too long.
     Expired,
-    /// Its user had too many; the login with this call number needed the room.
+    /// The user had too many tokens, so the login with this call number evicted this one.
     MadeRoom(u64),
-    /// The user was deleted, got another password, or auth was switched off.
+    /// The user was deleted, the password was changed, or auth was disabled.
     EpochMoved,
 }
 
-/// Every token that was ever issued, and which of them are held: those that have not ended.
+/// All tokens that were ever issued, with an index of those that are still live.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tokens {
     rules: TokenRules,
-    /// By the login's call number.
+    /// All tokens, by the call number of their login.
     issued: OrdMap<u64, Token>,
-    /// Call numbers of the logins, by the index of their entry.
+    /// Call number of each login, by the log index of its entry.
     logins: OrdMap<u64, u64>,
-    /// Each user's held tokens, the least recently refreshed first: index of the last report, index of the login.
+    /// Each user's live tokens as `(last refresh index, login index)`, least recently refreshed first.
     held: OrdMap<Text, OrdSet<(u64, u64)>>,
     held_in_all: u64,
-    /// How many have ended.
+    /// Number of tokens that have been invalidated.
     pub(super) ended: u64,
 }
 
@@ -77,23 +83,23 @@ impl Tokens {
         self.issued.get(&login)
     }
 
-    /// Whether a login of `user` finds room: one that ends another token of the same user always does.
+    /// Whether the limits allow another token for `user`. They always do if it evicts another token of the same user.
     pub(super) fn has_room(&self, user: &str) -> bool {
         self.is_full(user) || self.held_in_all < self.rules.total_max
     }
 
-    /// Whether a further token of `user` must end another.
+    /// Whether another token for `user` would evict an existing one.
     fn is_full(&self, user: &str) -> bool {
         let held = self.held.get(user).map_or(0, OrdSet::len);
         held > 0 && held as u64 >= self.rules.per_user_max
     }
 
-    /// Takes note of a signed token.
+    /// Registers a JWT or a certificate, without counting it towards the limits.
     pub(super) fn note(&mut self, call: u64, token: Token) {
         self.issued.insert(call, token);
     }
 
-    /// Adds the token of `login`, and makes room for it among its user's.
+    /// Adds the token of `login`, evicting the user's least recently refreshed tokens if necessary.
     pub(super) fn issue(&mut self, login: u64, token: Token) {
         while self.is_full(&token.user) {
             let Some((_, oldest)) = self.held.get(&token.user).and_then(OrdSet::get_min) else {
@@ -108,7 +114,7 @@ impl Tokens {
         self.issued.insert(login, token);
     }
 
-    /// Ends every token of `user`, or of all users.
+    /// Invalidates all live tokens of `user`, or of all users if it is `None`.
     pub(super) fn end_epoch(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
         let held = self.held.iter().filter(of_user);
@@ -131,7 +137,7 @@ impl Tokens {
         held.insert((index, issued));
     }
 
-    /// Ends the held token whose login stands at `issued`; gives the login's call number.
+    /// Invalidates the live token whose login is at log index `issued`. Returns the login's call number.
     pub(super) fn end(&mut self, issued: u64, index: u64, why: Ending) -> Option<u64> {
         let token = held_token(&self.logins, &mut self.issued, issued)?;
         token.end = Some(End { index, why });
@@ -148,7 +154,7 @@ impl Tokens {
     }
 }
 
-/// The token whose login stands at `issued`, if it has not ended.
+/// Returns the token whose login is at log index `issued`, if it is still live.
 fn held_token<'t>(
     logins: &OrdMap<u64, u64>,
     tokens: &'t mut OrdMap<u64, Token>,
@@ -177,7 +183,7 @@ mod tests {
         model
     }
 
-    /// The login with call number `index` stands at that index.
+    /// Issues a token to `user`, using `index` as both the log index and the call number.
     fn log_in(model: &mut Model, index: u64, user: &str) {
         assert!(model.issue(index, index, user, "p", index));
     }

@@ -1,19 +1,20 @@
-//! Data calls that may write: all of their changes carry one revision, and later operations of the same call see the
-//! earlier ones.
+//! Executes key-value calls that may write. All changes of one call have the same revision, and later operations in the
+//! call see the earlier ones.
 
 use super::keyspace::Keyspace;
 use crate::record::{Compare, Op, Operand, Pair, Relation, Reply};
 use crate::text::Text;
 
-/// A data call at work.
+/// A key-value call that is being executed against the keyspace.
 pub(super) struct Work<'a> {
     keys: &'a mut Keyspace,
-    /// Revision that its changes carry.
+    /// Revision of the call's changes.
     revision: i64,
     changed: bool,
 }
 
-/// The branch that a transaction takes, and the same for every operation in it; nothing for what is no transaction.
+/// The branch that a transaction takes, with the same information for each operation in that branch. Empty for an
+/// operation that is not a transaction.
 #[derive(Default)]
 struct Path {
     succeeded: bool,
@@ -21,7 +22,7 @@ struct Path {
 }
 
 impl Keyspace {
-    /// Begins a data call.
+    /// Starts executing a key-value call at the next revision.
     pub(super) fn begin(&mut self) -> Work<'_> {
         let revision = self.revision() + 1;
         Work {
@@ -36,7 +37,8 @@ impl Keyspace {
         compares.iter().all(|compare| {
             let pairs = self.pairs(&compare.key, compare.range_end(), i64::MAX);
             if pairs.is_empty() {
-                // An absent key has all numbers 0. It has no value, not even the empty one, so none can be compared.
+                // A missing key has 0 for its version, revisions and lease. It has no value, not even an empty one, so
+                // value comparisons fail.
                 let (_, operand) = compare.terms();
                 return !matches!(operand, Operand::Value(_))
                     && self.satisfies(&Pair::default(), compare);
@@ -80,13 +82,13 @@ impl Keyspace {
 }
 
 impl Work<'_> {
-    /// Whether anything was written.
+    /// Whether the call has written anything.
     pub(super) fn changed(&self) -> bool {
         self.changed
     }
 
-    /// Carries out one operation and gives its answer, without a header. Comparisons of inner transactions look at the
-    /// keys as they were before the first change, too (etcd's `server/etcdserver/txn/txn.go`, `compareToPath`).
+    /// Executes one operation and returns its response without a header. Comparisons in nested transactions also see
+    /// the keys as they were before the first change (`compareToPath` in etcd's `server/etcdserver/txn/txn.go`).
     pub(super) fn run(&mut self, op: &Op) -> Reply {
         let path = self.keys.path(op);
         self.follow(op, &path)

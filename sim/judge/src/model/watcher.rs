@@ -1,47 +1,48 @@
-//! Who may keep a watch: decided anew at each auth change, without the token that opened it, whose age does not matter any
-//! more.
+//! Decides whether an open watch may continue. The decision is repeated at each auth change, and does not depend on the
+//! expiry of the token that opened the watch.
 
 use super::{Caller, Model, Refusal, Token};
 use crate::record::Op;
 use crate::text::Text;
 
-/// Who opened a watch.
+/// The identity under which a watch was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Watcher {
-    /// Nobody in particular, which was enough while auth was off.
+    /// An anonymous caller, which may watch only while auth is disabled.
     Anonymous,
-    /// A user.
+    /// A user identified by a simple token.
     User {
-        /// Its name.
+        /// The user's name.
         name: Text,
-        /// Its epoch at that moment.
+        /// The user's epoch when the watch was opened.
         epoch: u64,
     },
-    /// Whom a signed token or a certificate names, which it does while auth is off as well.
+    /// A user identified by a JWT or a certificate. Both identify the user even while auth is disabled.
     Claimed {
-        /// Its name.
+        /// The user's name.
         name: Text,
-        /// The auth revision that the token claims.
+        /// The auth revision that the JWT claims, or `u64::MAX` for a certificate.
         claim: u64,
     },
 }
 
 impl Model {
-    /// Who opens a watch now. While auth is off, tokens name nobody.
+    /// Returns the identity of a watch that `caller` opens in this state. A simple token identifies no user while auth
+    /// is disabled.
     pub(crate) fn watcher(&self, caller: Caller) -> Watcher {
         let Caller::Bearer { login } = caller else {
             return Watcher::Anonymous;
         };
         let certified = self.token(login).filter(|token| token.is_certificate);
         if let Some(Token { user, .. }) = certified {
-            let (name, claim) = (user.clone(), u64::MAX); // No epoch ends it.
+            let (name, claim) = (user.clone(), u64::MAX); // No epoch change invalidates a certificate.
             return Watcher::Claimed { name, claim };
         }
         if let Some((token, claim)) = self.token(login).and_then(|t| Some((t, t.claim?))) {
             let name = token.user.clone();
             return match claim <= self.accounts.revision() {
                 true => Watcher::Claimed { name, claim },
-                false => Watcher::Anonymous, // Nobody believes in what has not come yet.
+                false => Watcher::Anonymous, // A JWT with a future auth revision is ignored.
             };
         }
         let token = self.token(login).filter(|_| self.accounts.is_enabled());
@@ -53,10 +54,10 @@ impl Model {
         user.unwrap_or(Watcher::Anonymous)
     }
 
-    /// Whether an open watch, asked for with `op`, may go on.
+    /// Checks whether the open watch that was requested with `op` may continue.
     ///
     /// # Errors
-    /// Why it ends.
+    /// Returns the error with which the watch must be cancelled.
     pub(crate) fn keep(&self, watcher: &Watcher, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() {
             return Ok(());

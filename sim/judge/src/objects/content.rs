@@ -1,24 +1,26 @@
-//! A text that grows at its end. A search holds thousands of states that differ in their last words alone, so what they have
-//! in common is held once, and two texts are compared by fingerprints that follow from those of their pieces.
+//! An appendable string for the key-value model.
+//!
+//! A search holds thousands of states that differ only in their last pieces. Strings therefore share their common
+//! prefix, and are compared by fingerprints that are computed from those of their pieces.
 
 use crate::text::Text;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Characters shown of a longer text, at its end: there is what was added last.
+/// Number of trailing characters displayed of a long string. The end is shown because it holds the latest appends.
 const SHOWN: usize = 60;
 
-/// A text. Clones share their memory.
+/// An immutable string with cheap appending and comparison. Clones share their memory.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
     last: Option<Arc<Piece>>,
-    /// Length of the text.
+    /// Length of the string in bytes.
     bytes: usize,
     print: Fingerprint,
 }
 
-/// The end of a text, and what stands before it.
+/// One appended piece of a string, linked to the pieces before it.
 #[derive(Debug)]
 struct Piece {
     text: Text,
@@ -26,7 +28,7 @@ struct Piece {
 }
 
 impl Content {
-    /// This text with another one behind it.
+    /// Returns this string with `more` appended.
     #[must_use]
     pub fn followed_by(&self, more: &Content) -> Content {
         let behind = |before: Option<Arc<Piece>>, text: &Text| {
@@ -49,7 +51,7 @@ impl Content {
         }
     }
 
-    /// Whether the other text begins with this one.
+    /// Returns whether this string is a prefix of `other`.
     pub fn begins(&self, other: &Content) -> bool {
         let pieces: Vec<&str> = other.pieces().map(Text::as_str).collect();
         let own;
@@ -70,7 +72,7 @@ impl Content {
         })
     }
 
-    /// From the last to the first.
+    /// Iterates over the pieces from last to first.
     fn pieces(&self) -> impl Iterator<Item = &Text> {
         let pieces = std::iter::successors(self.last.as_deref(), |piece| piece.before.as_deref());
         pieces.map(|piece| &piece.text)
@@ -78,7 +80,7 @@ impl Content {
 }
 
 impl Drop for Piece {
-    /// One after the other: as many within each other as a text can have would be too many for the stack.
+    /// Drops the chain iteratively, because recursion over a long chain would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
         while let Some(mut piece) = next.and_then(Arc::into_inner) {
@@ -118,7 +120,7 @@ impl Hash for Content {
 }
 
 impl fmt::Display for Content {
-    /// In quotes; of a long text the end.
+    /// Formats the string in quotes. Only the end of a long string is shown.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut end = Vec::new();
         'pieces: for piece in self.pieces() {
@@ -136,17 +138,17 @@ impl fmt::Display for Content {
     }
 }
 
-/// A number that two different texts have in common once in 2^61 squared: the text as the digits of a number, in two bases,
-/// modulo a prime.
+/// Polynomial hash of a string in two bases, modulo a prime. Two different strings collide with a probability of about
+/// 1 in (2^61)^2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Fingerprint {
-    /// The remainders.
+    /// Hash value for each base.
     rest: [u64; 2],
-    /// What the digits before the text are multiplied by: the bases to the power of its length.
+    /// Each base raised to the string's length. Concatenation multiplies the hash of a prefix by this factor.
     shift: [u64; 2],
 }
 
-/// 2^61 - 1.
+/// The Mersenne prime 2^61 - 1.
 const PRIME: u64 = (1 << 61) - 1;
 
 const BASES: [u64; 2] = [0x0d6e_8feb_8665_9fd9, 0x1a2b_f58b_3c6e_f373];
@@ -183,7 +185,7 @@ impl Fingerprint {
     }
 }
 
-/// The product of two numbers below the prime, modulo the prime.
+/// Multiplies two numbers below `PRIME`, modulo `PRIME`.
 fn times(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
     let low = u64::try_from(product & u128::from(PRIME)).expect("61 bits");

@@ -1,39 +1,39 @@
-//! A key-value store whose values are texts: get, put, and append.
+//! Model of a key-value store with string values: get, put and append.
 
 use super::content::Content;
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// A store in which every key holds the empty text at first.
+/// Model of a key-value store in which every key initially holds the empty string.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeyValue;
 
-/// What is asked of the store.
+/// A call to the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyValueCall {
-    /// Which key.
+    /// Key that the call accesses.
     pub key: Text,
-    /// What to do.
+    /// Operation on the key.
     pub act: KeyValueAct,
 }
 
-/// What can be done with a key.
+/// An operation on one key of the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyValueAct {
-    /// Tells its value.
+    /// Returns the key's value.
     Get,
-    /// Replaces its value.
+    /// Replaces the key's value.
     Put(Content),
-    /// Adds to the end of its value.
+    /// Appends to the key's value.
     Append(Content),
 }
 
-/// What a client is told.
+/// A response of the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyValueAnswer {
-    /// To a get: the value.
+    /// The value that a get returned.
     Value(Content),
-    /// To a put or an append: done.
+    /// A put or an append succeeded.
     Done,
 }
 

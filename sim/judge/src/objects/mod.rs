@@ -1,4 +1,4 @@
-//! Objects that many stores offer, as models for [`check`](crate::linearizability::check): a register and a key-value store.
+//! Models of common objects for [`check`](crate::linearizability::check): registers and a key-value store.
 
 mod content;
 mod key_value;

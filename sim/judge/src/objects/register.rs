@@ -1,67 +1,67 @@
-//! Registers, each under a key of its own: read, write, and compare and set.
+//! Model of registers, each under its own key: read, write and compare-and-set.
 
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Registers that hold a value each.
+/// Model of independent registers that each hold one value.
 #[derive(Clone, Debug)]
 pub struct Register {
-    /// What each of them holds at first.
+    /// Initial value of every register.
     pub initial: Text,
 }
 
-/// What is asked of a register.
+/// A call to a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisterCall {
-    /// Which register; the empty text where there is one alone.
+    /// Key of the register, or the empty string if there is only one register.
     pub key: Text,
-    /// What to do.
+    /// Operation on the register.
     pub act: RegisterAct,
 }
 
 impl RegisterCall {
-    /// Tells what the register holds.
+    /// Creates a call that reads the register `key`.
     pub fn read(key: impl Into<Text>) -> RegisterCall {
         let (key, act) = (key.into(), RegisterAct::Read);
         RegisterCall { key, act }
     }
 
-    /// Puts a value into the register.
+    /// Creates a call that writes `value` to the register `key`.
     pub fn write(key: impl Into<Text>, value: impl Into<Text>) -> RegisterCall {
         let (key, act) = (key.into(), RegisterAct::Write(value.into()));
         RegisterCall { key, act }
     }
 }
 
-/// What can be done with a register.
+/// An operation on a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterAct {
-    /// Tells what it holds.
+    /// Returns the register's value.
     Read,
-    /// Puts this into it.
+    /// Sets the register to this value.
     Write(Text),
-    /// Puts something into it if it holds what is expected.
+    /// Compare-and-set: sets the register to `to` if its value is `from`.
     Cas {
-        /// What it must hold.
+        /// Expected value.
         from: Text,
-        /// What it holds afterwards.
+        /// New value.
         to: Text,
     },
 }
 
-/// What a client is told.
+/// A response of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterAnswer {
-    /// To a read: what the register holds.
+    /// The value that a read returned.
     Value(Text),
-    /// To a write, or to a compare and set: done.
+    /// A write or a compare-and-set succeeded.
     Done,
-    /// To a compare and set: the register holds something else.
+    /// A compare-and-set failed because the register held another value.
     Other,
 }
 
 impl Default for Register {
-    /// Registers that hold `nil`, which stands for nothing.
+    /// Returns a model whose registers start as `nil`, meaning no value.
     fn default() -> Self {
         Register {
             initial: "nil".into(),

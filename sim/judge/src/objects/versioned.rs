@@ -1,22 +1,22 @@
-//! Registers that count how often they were changed, as the keys of etcd do.
+//! Model of registers that count their changes, like the version of an etcd key.
 
 use super::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Registers whose answers can say how often they were changed.
+/// Model of registers whose responses may include a version, the number of changes so far.
 #[derive(Clone, Debug, Default)]
 pub struct VersionedRegister {
-    /// What they hold.
+    /// Model of the registers' values.
     pub register: Register,
 }
 
-/// What a client is told.
+/// A response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedAnswer {
-    /// What any register would tell.
+    /// The response without its version.
     pub told: RegisterAnswer,
-    /// How often the register had been changed then, this call included, if that is told.
+    /// Number of changes to the register up to and including this call, if the response reported it.
     pub version: Option<u64>,
 }
 

@@ -7,32 +7,32 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]
 pub struct Compare {
-    /// Key whose newest version is looked at.
+    /// Key whose latest version is compared, or the first key of a range.
     pub key: Text,
-    /// What it must be equal to, or an [`Operand::Condition`].
+    /// Value that the key's field must equal, or an [`Operand::Condition`] for any other comparison.
     pub equals: Operand,
 }
 
-/// The field that a comparison looks at.
+/// The field that a comparison tests, with the value to compare it against.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operand {
-    /// Content of the key.
+    /// Value of the key.
     Value(Text),
-    /// Puts since creation; 0 says that the key is absent.
+    /// Number of puts since the key was created; 0 if the key is absent.
     Version(i64),
     /// Revision of the last put.
     ModRevision(i64),
-    /// Revision of the put that created it; 0 says that the key is absent.
+    /// Revision of the put that created the key; 0 if the key is absent.
     CreateRevision(i64),
     /// Lease that the key is attached to; 0 for none.
     Lease(i64),
-    /// Another relation than equality, or a range of keys: see [`Compare::new`].
+    /// A comparison with a relation other than equality, or over a range of keys. Create it with [`Compare::new`].
     #[serde(skip)]
     Condition(Box<Condition>),
 }
 
-/// What every key of a range must satisfy.
+/// A condition that every key in a range must satisfy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     range_end: Text,
@@ -40,21 +40,21 @@ pub struct Condition {
     operand: Operand,
 }
 
-/// How a key's field must relate to the operand.
+/// Required relation between a key's field and the operand of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// They are the same.
+    /// The field equals the operand.
     Equals,
-    /// They are not.
+    /// The field differs from the operand.
     Differs,
-    /// The field is greater.
+    /// The field is greater than the operand.
     Greater,
-    /// The field is less.
+    /// The field is less than the operand.
     Less,
 }
 
 impl Compare {
-    /// A comparison of every key in a range.
+    /// Creates a comparison of every key in a range. An empty `range_end` selects `key` alone.
     pub fn new(key: Text, range_end: Text, relation: Relation, operand: Operand) -> Compare {
         let operand = match operand {
             Operand::Condition(condition) => condition.operand,
@@ -72,7 +72,7 @@ impl Compare {
         Compare { key, equals }
     }
 
-    /// End of the range of keys; empty for a single key.
+    /// Returns the end of the key range, which is empty for a single key.
     pub fn range_end(&self) -> &str {
         match &self.equals {
             Operand::Condition(condition) => &condition.range_end,
@@ -80,7 +80,7 @@ impl Compare {
         }
     }
 
-    /// The relation and the operand, which is never a condition.
+    /// Returns the relation and the operand. The operand is never a condition.
     pub fn terms(&self) -> (Relation, &Operand) {
         match &self.equals {
             Operand::Condition(condition) => (condition.relation, &condition.operand),
@@ -89,7 +89,7 @@ impl Compare {
     }
 }
 
-/// A comparison in a file: the relation is the name of the operand's field.
+/// Serialised form of a [`Compare`]. The name of the field that holds the operand gives the relation.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {

@@ -1,46 +1,47 @@
-//! What members said to each other: what each message was about and what became of it, and nothing of what entries say. Most
-//! messages are much like others, so those that differ in their times alone are told together.
+//! Records of the raft messages between members: their metadata and delivery, but not the contents of entries. Most
+//! messages resemble others, so messages that differ only in their times are grouped.
 
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// Messages that one member sent to another one, all of them alike.
+/// A group of raft messages from one member to another that differ only in their times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Row", into = "Row")]
 pub struct Messages {
-    /// Member that sent them.
+    /// Member that sent the messages.
     pub from: u64,
-    /// Member that they were for.
+    /// Member to which the messages were sent.
     pub to: u64,
-    /// What they are, by the name that etcd's raft has for it without its `Msg`: `app`, `heartbeat`. A response that refuses ends in
-    /// `-reject`.
+    /// Message type, as named in etcd's raft without the `Msg` prefix, such as `app` or `heartbeat`. A rejection has
+    /// the suffix `-reject`.
     pub kind: Text,
     /// The sender's raft term.
     pub term: u64,
-    /// The log index that they are about: of the entry before the first one that they bring, of the last one that a response
-    /// confirms or that its refusing sender has, of a candidate's last one, of a snapshot.
+    /// Log index in the messages. For an append, it is the index before the first entry. For a response, it is the last
+    /// index acknowledged or, in a rejection, the sender's last index. For a vote request, it is the candidate's last
+    /// index, and for a snapshot the snapshot's index.
     pub index: u64,
-    /// How many entries each brings.
+    /// Number of entries in each message.
     pub entries: u64,
-    /// Up to which index their sender knows the log to be committed, where it says so.
+    /// Commit index of the sender, for message types that carry it.
     pub commit: u64,
-    /// When each was sent, in order, and what became of it.
+    /// Send time and delivery result of each message, in order. Times are in milliseconds since the start of the run.
     pub sent: Vec<(u64, MessageEnd)>,
 }
 
-/// What became of a message. Times of messages are milliseconds since the start of the run.
+/// Delivery result of a raft message. Times are in milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
-    /// It arrived then.
+    /// The message arrived at this time.
     Arrived(u64),
-    /// It was lost, for this reason.
+    /// The message was lost for this reason.
     Lost(Text),
-    /// The run was over first.
+    /// The message was still in flight when the run ended.
     Open,
 }
 
-/// Alike messages as they stand in a file, the fields in their order. For each message there are two figures: how long after the
-/// one before it was sent, and after how long it arrived, or why it did not.
+/// Serialised form of [`Messages`], with the fields in the same order. The list has two values per message: the time
+/// since the previous message was sent, and then the latency or the reason why the message did not arrive.
 #[derive(Serialize, Deserialize)]
 struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<Figure>);
 

@@ -1,7 +1,8 @@
-//! The history of one run: every call with its virtual times, every applied entry on every member, every fault. It is
-//! all that the judge reads, and what `check` takes from a file: JSON lines, a header first.
+//! The history of one run: every call with its virtual times, every entry that each member applied, and every fault. A
+//! history is the checker's only input. The `check` command reads it from a file of JSON lines that starts with a
+//! header.
 //!
-//! Passwords are ids and tokens are the ids of the logins that gave them, so a history holds no secret.
+//! A history contains no secrets: passwords appear as ids, and tokens as the numbers of the logins that issued them.
 
 mod compare;
 mod message;
@@ -22,19 +23,19 @@ use serde::{Deserialize, Serialize};
 /// Value of [`Header::format`].
 pub const FORMAT: &str = "gatehouse-history";
 
-/// Version of the file format; a reader refuses a newer one.
+/// Version of the file format. A reader rejects files with a newer version.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// A run, in the order in which things happened.
+/// The record of one run: a header and the events in the order in which they happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    /// What was run.
+    /// Plan, seed and cluster settings of the run.
     pub header: Header,
-    /// What happened, with times that never decrease.
+    /// Events of the run, with non-decreasing timestamps.
     pub events: Vec<Event>,
 }
 
-/// What was run.
+/// Plan, seed and cluster settings of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -45,23 +46,23 @@ pub struct Header {
     pub version: u32,
     /// Name of the plan.
     pub scenario: String,
-    /// Number that decided everything the plan left open.
+    /// Random seed of the run.
     pub seed: u64,
-    /// The planted bug's slug, if one was on.
+    /// Slug of the planted bug that was enabled, if any.
     pub bug: Option<String>,
-    /// Commit of the program that ran: a short hash, with `-dirty` behind it if its sources had been changed since. `None` if
-    /// nobody knew, as in older files.
+    /// Short commit hash of the program that ran, with the suffix `-dirty` if it had uncommitted changes. `None` if the
+    /// commit is unknown, as in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// Members, numbered 1 to this.
+    /// Number of members. They are numbered from 1.
     pub members: u64,
-    /// How long simple tokens live, and how many there may be.
+    /// Lifetime and limits of simple tokens.
     #[serde(default)]
     pub tokens: TokenRules,
-    /// Set if logins give signed tokens instead.
+    /// JWT settings, if logins issue JWTs instead of simple tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signed: Option<SignedRules>,
-    /// Set if the cluster compacts by itself.
+    /// Retention of automatic compaction, if it is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 }
@@ -79,38 +80,38 @@ impl Header {
     }
 }
 
-/// What of the past of keys can still be read, whoever leads: all members were told the same.
+/// Amount of key history that automatic compaction must keep readable. All members have the same setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// What was the state within so many milliseconds of a member's own clock.
+    /// Keep every revision that was current within this many milliseconds, by a member's own clock.
     TimeMs(u64),
-    /// So many revisions.
+    /// Keep this many revisions.
     Revisions(u64),
 }
 
-/// How members sign tokens.
+/// JWT settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedRules {
-    /// How long a token lives from its login on, seconds of the signing member's time of day.
+    /// Lifetime of a JWT from its login, in seconds of the signing member's wall clock.
     pub ttl_s: u64,
-    /// Members that verify tokens and cannot sign any.
+    /// Members that can verify JWTs but cannot sign them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
 }
 
-/// How long simple tokens live, and how many there may be: the same on every member.
+/// Lifetime and limits of simple tokens. All members have the same settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TokenRules {
-    /// Lifetime after the last use, milliseconds of a member's own clock.
+    /// Lifetime of a token after its last use, in milliseconds of a member's own clock.
     pub ttl_ms: u64,
-    /// Most live tokens of one user; a further login makes room by ending the one that was least recently refreshed.
+    /// Maximum number of live tokens per user. A further login evicts the least recently refreshed token.
     pub per_user_max: u64,
-    /// Most live tokens of all users; a further login is refused.
+    /// Maximum number of live tokens of all users together. A further login is rejected.
     pub total_max: u64,
-    /// How much faster or slower than true time a member's clock runs at most, millionths.
+    /// Maximum drift of a member's clock in either direction, in parts per million.
     pub drift_ppm: u64,
 }
 
@@ -125,18 +126,18 @@ impl Default for TokenRules {
     }
 }
 
-/// One thing that happened.
+/// A timestamped event of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Virtual time since the start of the run, microseconds.
+    /// Virtual time since the start of the run, in microseconds.
     pub at_us: u64,
-    /// What it was.
+    /// Kind and details of the event.
     #[serde(flatten)]
     pub what: What,
 }
 
 impl History {
-    /// The event that ends this history, with what the run itself objects to.
+    /// Builds the final `Over` event for this history. `objection` is the failure that the run itself detected, if any.
     pub fn ending(&self, objection: Option<&Verdict>) -> Event {
         let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
@@ -145,7 +146,8 @@ impl History {
         }
     }
 
-    /// Whether the run came to its end; `None` if the history does not say.
+    /// Returns how the run ended: `Ok`, or the failure that the run itself detected. Returns `None` if the last event
+    /// is not `Over`.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
             What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
@@ -154,164 +156,166 @@ impl History {
     }
 }
 
-// Histories hold millions of events, so what is large or rare stands behind a pointer.
+// Histories hold millions of events, so large or rare data is boxed.
 const _: () = assert!(size_of::<Event>() <= 56);
 const _: () = assert!(size_of::<Applied>() <= 120);
 
-/// Kinds of events.
+/// Kind and details of an event in a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum What {
     /// A client sends a call.
     Invoke {
-        /// Number of the call, unique in the run, from 1.
+        /// Number of the call. Numbers start at 1 and are unique within the run.
         call: u64,
-        /// Name of the client; its copies have names of their own.
+        /// Name of the client. Each copy of a client in the plan has its own name.
         client: Text,
-        /// The member it is sent to, from 1.
+        /// Number of the member to which the call is sent, starting at 1.
         member: u64,
-        /// The call whose token goes with it, or none: a login, or what [`Signed::call`] says.
+        /// Number of the call whose token is presented, if any: a login, or the call in [`Signed::call`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<u64>,
-        /// What it asks, with passwords and tokens as ids.
+        /// The request, with passwords and tokens replaced by ids.
         op: Box<Op>,
     },
-    /// The call ends for its client.
+    /// A call returns to its client.
     Return {
-        /// The call.
+        /// Number of the call.
         call: u64,
-        /// What the client was told, or that it was told nothing.
+        /// The response, or the error if the client received none.
         outcome: Outcome,
     },
-    /// A member proposed the call. A login that starts over is proposed again, with another request id.
+    /// A member proposed a call to raft. A retried login is proposed again with a new request id.
     Proposed {
-        /// The member that took the call.
+        /// Member that received the call.
         member: u64,
-        /// The call.
+        /// Number of the call.
         call: u64,
-        /// The id in the log entry.
+        /// Request id in the log entry.
         request_id: u64,
     },
-    /// A member answered the call from its published view.
+    /// A member answered a call from its published view, without a log entry.
     Served {
-        /// The member.
+        /// Member that answered.
         member: u64,
-        /// The call.
+        /// Number of the call.
         call: u64,
         /// Applied index of the view.
         index: u64,
     },
     /// A member applied an entry.
     Applied(Box<Applied>),
-    /// A member has loaded its store.
+    /// A member started and loaded its store.
     Started {
-        /// The member.
+        /// Member that started.
         member: u64,
         /// Applied index on disk.
         index: u64,
     },
-    /// A member's log lost its beginning.
+    /// A member removed old entries from the start of its raft log.
     Truncated {
-        /// The member.
+        /// Member that truncated its log.
         member: u64,
-        /// Index of its log's first entry now; all before it have been applied there.
+        /// Index of the first remaining entry. The member has applied all earlier entries.
         first_index: u64,
     },
-    /// A member, as leader, has handed a snapshot to another one.
+    /// A leader sent a snapshot to another member.
     SnapshotSent {
-        /// Leader that sent it.
+        /// Leader that sent the snapshot.
         member: u64,
-        /// Member that is to install it.
+        /// Member that receives the snapshot.
         to: u64,
         /// Applied index of the snapshot's state.
         index: u64,
     },
-    /// A member has put the state of a snapshot in the place of its own, without applying what lies between.
+    /// A member replaced its state with a snapshot, skipping the entries in between.
     Installed(Box<Installed>),
-    /// A member compared everything that it derives from the stored state with what a start would derive from it: after
-    /// each start and install, and when a probe asks.
+    /// A member compared its derived in-memory data with the data that a restart would rebuild from the stored state.
+    /// This happens after each start, after each snapshot installation, and on a probe.
     Compared {
-        /// The member.
+        /// Member that made the comparison.
         member: u64,
-        /// Its applied index.
+        /// Applied index of the member.
         index: u64,
-        /// Whether they are the same.
+        /// Whether the current and the rebuilt data were equal.
         equal: bool,
     },
-    /// A member became leader, or stopped being it.
+    /// A member gained or lost leadership.
     Role {
-        /// The member.
+        /// Member whose role changed.
         member: u64,
-        /// Raft term in which it leads, or led.
+        /// Raft term of the leadership that began or ended.
         term: u64,
-        /// Whether it leads.
+        /// Whether the member is the leader after the change.
         leader: bool,
     },
-    /// The schedule did something to the cluster, or something rare came of it.
+    /// A fault was injected, or a fault had a rare consequence.
     Fault {
-        /// In plain words, e.g. `kill n2`.
+        /// Description of the fault, such as `kill n2`.
         what: String,
     },
-    /// A client's connections are secured with a certificate that names a user: its calls without a token are that user's.
+    /// A client connects with a TLS certificate whose CN is a user name. Its calls without a token run as that user.
     Certified {
         /// Name of the client.
         client: Text,
         /// The certificate's common name.
         user: Text,
     },
-    /// A client holds a signed token from now on.
+    /// A client obtained a JWT.
     Signed(Box<Signed>),
-    /// A member's time of day was set, or began to run at another speed. Told only where signed tokens depend on it; a member
-    /// of which nothing is told has a right clock.
+    /// A member's wall clock was set, or its drift changed. Recorded only in runs with JWTs, which depend on the clock.
+    /// A member without such an event has an accurate clock.
     Clock {
-        /// The member.
+        /// Member whose clock changed.
         member: u64,
-        /// How far it is ahead of the true time now, microseconds.
+        /// Offset of the clock from true time, in microseconds. A positive value means that the clock is ahead.
         ahead_us: i64,
-        /// How much faster than true time it runs from now on, millionths.
+        /// Drift of the clock from here on, in parts per million. A positive value means that the clock runs fast.
         drift_ppm: i64,
     },
-    /// Faults are over and healed; from here on the cluster owes progress.
+    /// All faults have been healed. From here on, the cluster must make progress.
     Healed,
-    /// A member's state, read at the end or at a checkpoint.
+    /// Hashes of a member's state, taken at a checkpoint or at the end of the run.
     Probe {
-        /// The member.
+        /// Member that was probed.
         member: u64,
         /// Applied index that the hashes describe.
         index: u64,
         /// Hash over keys and values.
         kv_hash: u32,
-        /// Hash over users, roles, tokens, flag and revisions.
+        /// Hash over users, roles, tokens, the auth-enabled flag and revisions.
         auth_hash: u64,
         /// Running hash over every applied entry.
         digest: u64,
     },
-    /// Messages between members. They are told when all is over, many at a time, and an empty list where nobody had anything to
-    /// say. Responses to heartbeats are told only if they did not arrive. A history without this event is of a program that did not tell
-    /// of messages.
+    /// A batch of raft messages between members.
+    ///
+    /// Messages are recorded at the end of the run. The list is empty if none were sent. Heartbeat responses are
+    /// included only if they did not arrive. A history without this event comes from a program that did not record
+    /// messages.
     Messages {
-        /// The messages, in the order in which the first of each kind was sent.
+        /// Groups of identical messages, ordered by the time at which the first of each group was sent.
         messages: Box<[Messages]>,
     },
-    /// The run came to its end: the last event. It is missing where a history was cut off, and in those of programs that did not
-    /// tell of it.
+    /// The run ended. This is the last event. It is missing from truncated histories and from those of programs that
+    /// did not record it.
     Over {
-        /// What only the run itself could notice.
+        /// Failure that the run itself detected and that other events do not show, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         failure: Option<Box<Failure>>,
     },
 }
 
-/// Why a run failed, where no other event shows it: the cluster made no progress, say.
+/// A failure of a run that no other event shows, such as a cluster that made no progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Failure {
-    /// In one word.
+    /// Category of the failure.
     pub verdict: VerdictKind,
-    /// The property that was broken, or the layer that could not decide.
+    /// The violated property, or the stage that could not decide.
     pub property: String,
-    /// In one sentence.
+    /// One-sentence description of the failure.
     pub sentence: String,
 }
 
@@ -325,14 +329,14 @@ impl From<&Verdict> for Failure {
     }
 }
 
-/// One entry as one member applied it.
+/// Record of one member applying one log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Applied {
-    /// The member.
+    /// Member that applied the entry.
     pub member: u64,
-    /// Log index.
+    /// Log index of the entry.
     pub index: u64,
-    /// Raft term in which it was proposed.
+    /// Raft term in which the entry was proposed.
     pub term: u64,
     /// The entry's request id; 0 for raft's own entries.
     pub request_id: u64,
@@ -342,14 +346,14 @@ pub struct Applied {
     pub user: Text,
     /// Auth revision in the entry's header.
     pub header_auth_revision: u64,
-    /// `ok`, `again` (a login that must start over), or the refusal's text.
+    /// Result of applying the entry: `ok`, `again` (a login that must be retried), or the error text.
     pub decision: Text,
     /// Auth revision after the entry.
     pub auth_revision: u64,
-    /// Whether auth is on after the entry.
+    /// Whether auth is enabled after the entry.
     pub auth_enabled: bool,
-    /// For `auto-compact`: the key-value revision that is to be the oldest one from then on. No history is so long that it needs
-    /// more bits, and a wider field would make every record larger.
+    /// For `auto-compact`: the key-value revision to compact to. It is 32 bits wide because no history needs more, and
+    /// a wider field would enlarge every record.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
     pub compacted: u32,
     /// Key-value revision after the entry.
@@ -364,59 +368,59 @@ pub struct Applied {
     pub lease: Option<Box<LeaseNote>>,
 }
 
-/// What a signed token says.
+/// The claims of a JWT that a client obtained.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signed {
-    /// The call by which histories know the token: the login that gave it, or the AuthStatus that told somebody outside of
-    /// the cluster which auth revision to put in.
+    /// Number of the call that identifies the token in the history: the login that issued it or, for a token signed
+    /// outside the cluster, the AuthStatus call that supplied its auth revision.
     pub call: u64,
-    /// Whom it names.
+    /// User name in the token.
     pub user: Text,
-    /// The auth revision that it claims.
+    /// Auth revision in the token.
     pub revision: u64,
-    /// When its time is over by a right clock, microseconds since the start of the run; below 0 if that was before.
+    /// Expiry in true time, in microseconds since the start of the run. Negative if the token expired before the run.
     pub expires_us: i64,
-    /// Whether the key that signed it is none that members trust.
+    /// Whether the token was signed with a key that the members do not trust.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }
 
-/// The state of a snapshot as one member installed it.
+/// Record of one member installing a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Installed {
-    /// The member.
+    /// Member that installed the snapshot.
     pub member: u64,
-    /// Applied index of the state.
+    /// Applied index of the snapshot.
     pub index: u64,
-    /// Term of the entry at that index.
+    /// Term of the entry at `index`.
     pub term: u64,
-    /// Auth revision.
+    /// Auth revision of the snapshot.
     pub auth_revision: u64,
-    /// Whether auth is on.
+    /// Whether auth is enabled in the snapshot.
     pub auth_enabled: bool,
-    /// Key-value revision.
+    /// Key-value revision of the snapshot.
     pub kv_revision: i64,
     /// Running hash over every entry up to the index.
     pub digest: u64,
 }
 
-/// A token as an entry of the cluster's own names it.
+/// Reference to a simple token in a `token-refresh` or `token-expire` entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenNote {
-    /// Log index of the login's entry.
+    /// Log index of the login that issued the token.
     pub login_index: u64,
-    /// For an expiry: the reports of use that its proposer had seen. For a refresh: 0.
+    /// For an expiry, the number of refreshes of the token that the proposer had seen. For a refresh, 0.
     #[serde(default, skip_serializing_if = "is_zero_count")]
     pub refresh_count: u64,
 }
 
-/// A lease as the entry that expires it names it.
+/// Reference to a lease in a `lease-expire` entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LeaseNote {
-    /// Its id.
+    /// Id of the lease.
     pub lease: i64,
     /// Log index of the last renewal, or of the grant, that the entry's proposer had seen.
     pub renewed_index: u64,
@@ -438,81 +442,83 @@ fn is_zero_revision(number: &u32) -> bool {
     *number == 0
 }
 
-/// How a call ended.
+/// Outcome of a call, as its client saw it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It was done.
+    /// The call succeeded with this response.
     Ok(Box<Reply>),
-    /// It was refused and definitely had no effect.
+    /// The call was rejected and definitely had no effect.
     Refused {
-        /// gRPC code by name, e.g. `PermissionDenied`.
+        /// Name of the gRPC status code, such as `PermissionDenied`.
         code: Text,
-        /// The member's text, which says what was refused.
+        /// Error message from the member.
         message: Text,
     },
-    /// The answer was lost or says nothing: the call may have taken effect, may yet, or may never.
+    /// The outcome is indeterminate, for example because the response was lost. The call may have taken effect, may do
+    /// so later, or never.
     Unknown {
-        /// gRPC code by name.
+        /// Name of the gRPC status code.
         code: Text,
-        /// What the connection or the member said.
+        /// Error message from the transport or the member.
         message: Text,
     },
 }
 
-/// The content of an answer; what does not apply stays empty.
+/// Content of a successful response. Fields that do not apply to the call are empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Reply {
-    /// Key-value revision of the header.
+    /// Key-value revision in the response header.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision: i64,
-    /// Pairs of a range, or the previous pairs of a write.
+    /// Key-value pairs that a range returned, or the previous pairs of a write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<Pair>,
-    /// Keys counted by a range, or deleted.
+    /// Number of keys that a range counted or a delete removed.
     #[serde(skip_serializing_if = "is_zero")]
     pub count: i64,
-    /// Branch of a transaction.
+    /// For a transaction, whether its comparisons succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub succeeded: Option<bool>,
-    /// Answers of a transaction's operations.
+    /// Responses to the operations of a transaction.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Reply>,
-    /// Names of a listing (users, roles, roles of a user, keys of a lease, ids of leases).
+    /// Names that a list call returned: users, roles, a user's roles, a lease's keys, or lease ids.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<Text>,
     /// Permissions of a role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub permissions: Vec<Grant>,
-    /// For AuthStatus.
+    /// Response to AuthStatus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthStatus>,
-    /// For how many seconds a lease was granted. Without such a lease: 0 to a keep-alive, -1 to the question for its time.
+    /// Granted TTL of a lease, in seconds. If the lease does not exist, it is 0 for LeaseKeepAlive and -1 for
+    /// LeaseTimeToLive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<i64>,
-    /// What a watch was told; `revision` is that of its creation.
+    /// Events that a watch received. For a watch, `revision` is the revision at which it was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<Box<Watched>>,
 }
 
-/// What a watch was told while its client listened.
+/// Events that a watch received, and the way in which it ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Watched {
-    /// Changes, in the order in which they came.
+    /// Events in the order in which they were received.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Change>,
-    /// The message with which the member ended it, if it did.
+    /// Message with which the member cancelled the watch, if it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Text>,
-    /// Whether its client left it, after it had listened for as long as it wanted to. A watch that was neither ended nor left
-    /// broke off with its stream, and nobody knows what it would have told.
+    /// Whether the client closed the watch after listening for its planned duration. If neither this nor `ended` is
+    /// set, the stream broke and later events are unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub left: bool,
 }
 
-/// A change of a key.
+/// A watch event: a put or a deletion of one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
@@ -520,7 +526,7 @@ pub struct Change {
     pub revision: i64,
     /// Key that was written or deleted.
     pub key: Text,
-    /// Its new value, none if it was deleted.
+    /// New value of the key, or `None` if the key was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Text>,
 }
@@ -529,7 +535,7 @@ fn is_zero(number: &i64) -> bool {
     *number == 0
 }
 
-/// A key and its value.
+/// A key-value pair with its revisions and version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pair {
@@ -541,41 +547,41 @@ pub struct Pair {
     pub create_revision: i64,
     /// Revision of the last put.
     pub mod_revision: i64,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     pub version: i64,
 }
 
-/// A permission.
+/// A role's permission for a key or a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Grant {
-    /// `read`, `write` or `readwrite`.
+    /// Type of access: `read`, `write` or `readwrite`.
     pub kind: GrantKind,
-    /// First key.
+    /// First key of the range.
     pub key: Text,
-    /// Empty: the key alone. `\u0000`: everything from the key on.
+    /// Exclusive end of the range. Empty means `key` alone, and `\u0000` means all keys from `key` onwards.
     #[serde(default, skip_serializing_if = "Text::is_empty")]
     pub range_end: Text,
 }
 
-/// What a permission allows.
+/// Type of access that a permission grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GrantKind {
-    /// Reading.
+    /// Read access.
     Read,
-    /// Writing.
+    /// Write access.
     Write,
-    /// Both.
+    /// Read and write access.
     Readwrite,
 }
 
-/// Answer to AuthStatus.
+/// Response to AuthStatus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AuthStatus {
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub enabled: bool,
-    /// Etcd's auth revision.
+    /// Current auth revision, as etcd defines it.
     pub revision: u64,
 }

@@ -1,4 +1,4 @@
-//! What a call asks: the language of plans and histories.
+//! The operations that clients send. Plans and histories use the same type.
 
 use super::compare::{Compare, Operand};
 use super::options::{GetOptions, PutOptions, WatchOptions};
@@ -7,374 +7,378 @@ use super::{Grant, is_zero};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// What a call asks. The same language stands in plans (as steps) and in histories. Passwords are ids.
+/// A client's request, as a step of a plan or a call in a history. Passwords are represented by ids.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Op {
-    /// Authenticate: the answer's token is called by this call's number.
+    /// Authenticate: logs in. The history identifies the issued token by this call's number.
     Login {
-        /// User whose token is asked for.
+        /// User who logs in.
         user: Text,
-        /// Password id.
+        /// Id that stands for the password.
         password: Text,
     },
-    /// AuthEnable.
+    /// AuthEnable: enables authentication.
     AuthEnable {},
-    /// AuthDisable.
+    /// AuthDisable: disables authentication.
     AuthDisable {},
-    /// AuthStatus.
+    /// AuthStatus: returns whether auth is enabled, and the auth revision.
     AuthStatus {},
-    /// UserAdd.
+    /// UserAdd: creates a user.
     UserAdd {
         /// Name of the new user.
         user: Text,
-        /// Password id.
+        /// Id that stands for the password.
         password: Text,
     },
-    /// UserDelete.
+    /// UserDelete: deletes a user.
     UserDelete {
-        /// User that goes, with its roles and its tokens.
+        /// User to delete, together with its role grants and tokens.
         user: Text,
     },
-    /// UserGet.
+    /// UserGet: returns a user's roles.
     UserGet {
-        /// User whose roles are asked for.
+        /// User whose roles are requested.
         user: Text,
     },
-    /// UserList.
+    /// UserList: lists all users.
     UserList {},
-    /// UserChangePassword.
+    /// UserChangePassword: changes a user's password.
     ChangePassword {
-        /// User whose tokens from before end with it.
+        /// User whose password changes. The user's existing tokens become invalid.
         user: Text,
         /// Id of the new password.
         password: Text,
     },
-    /// UserGrantRole.
+    /// UserGrantRole: grants a role to a user.
     GrantRole {
         /// User who gets the role.
         user: Text,
-        /// Role whose rights the user gets.
+        /// Role to grant.
         role: Text,
     },
-    /// UserRevokeRole.
+    /// UserRevokeRole: revokes a role from a user.
     RevokeRole {
         /// User who loses the role.
         user: Text,
-        /// Role that the user must hold.
+        /// Role to revoke. The user must have it.
         role: Text,
     },
-    /// RoleAdd.
+    /// RoleAdd: creates a role.
     RoleAdd {
-        /// Name of the new role, which has no rights yet.
+        /// Name of the new role, which starts without permissions.
         role: Text,
     },
-    /// RoleDelete.
+    /// RoleDelete: deletes a role.
     RoleDelete {
-        /// Role that goes, and that every holder loses.
+        /// Role to delete. It is also revoked from all users.
         role: Text,
     },
-    /// RoleGet.
+    /// RoleGet: returns a role's permissions.
     RoleGet {
-        /// Role whose permissions are asked for.
+        /// Role whose permissions are requested.
         role: Text,
     },
-    /// RoleList.
+    /// RoleList: lists all roles.
     RoleList {},
-    /// RoleGrantPermission.
+    /// RoleGrantPermission: grants a permission to a role.
     GrantPermission {
         /// Role that gets the permission.
         role: Text,
-        /// The permission; it takes the place of one for the same range.
+        /// Permission to grant. It replaces any existing permission for the same range.
         grant: Grant,
     },
-    /// RoleRevokePermission.
+    /// RoleRevokePermission: revokes a permission from a role.
     RevokePermission {
         /// Role that loses the permission.
         role: Text,
         /// First key of the permission.
         key: Text,
-        /// Its range end, just as it was granted.
+        /// Range end of the permission, exactly as it was granted.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
     },
-    /// Put.
+    /// Put: writes a key.
     Put {
         /// Key to write.
         key: Text,
-        /// Its new value.
+        /// Value to write.
         value: Text,
-        /// Answer with the previous pair.
+        /// Whether to return the previous key-value pair.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
-        /// The lease that the key goes with, 0 for none.
+        /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
     },
-    /// Range.
+    /// Range: reads a key or a range of keys.
     Get {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Read this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
-        /// Most pairs, 0 for all.
+        /// Maximum number of pairs to return, or 0 for no limit.
         #[serde(default, skip_serializing_if = "is_zero")]
         limit: i64,
-        /// Key-value revision of the state to read, 0 for the newest.
+        /// Key-value revision to read at, or 0 for the latest.
         #[serde(default, skip_serializing_if = "is_zero")]
         revision: i64,
-        /// Count only.
+        /// Whether to return only the number of keys.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         count_only: bool,
-        /// Take the answer in parts (RangeStream).
+        /// Whether to receive the response in chunks, using RangeStream.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_parts: bool,
     },
-    /// DeleteRange.
+    /// DeleteRange: deletes a key or a range of keys.
     Delete {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Answer with what was deleted.
+        /// Whether to return the deleted key-value pairs.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
     },
-    /// Txn.
+    /// Txn: runs one of two lists of operations atomically, depending on comparisons.
     Txn {
-        /// All must hold for `success` to run.
+        /// Comparisons that must all hold for `success` to run.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         compare: Vec<Compare>,
-        /// `put`, `get`, `delete` and `txn` only.
+        /// Operations to run if all comparisons hold. Only `put`, `get`, `delete` and `txn` are allowed.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         success: Vec<Op>,
-        /// The same, for when a comparison fails.
+        /// Operations to run if a comparison fails. Only `put`, `get`, `delete` and `txn` are allowed.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         failure: Vec<Op>,
     },
-    /// LeaseGrant.
+    /// LeaseGrant: creates a lease.
     LeaseGrant {
-        /// Its id, not 0.
+        /// Id of the new lease. It must not be 0.
         lease: i64,
-        /// How long it lives without a renewal, seconds. A member may grant more.
+        /// Requested time to live, in seconds. A member may grant more.
         ttl: i64,
     },
-    /// LeaseRevoke.
+    /// LeaseRevoke: revokes a lease.
     LeaseRevoke {
-        /// Lease that ends, and takes its keys with it.
+        /// Lease to revoke. Its keys are deleted.
         lease: i64,
     },
-    /// LeaseKeepAlive: one message on a stream of its own.
+    /// LeaseKeepAlive: renews a lease with a single message on a new stream.
     LeaseKeepAlive {
-        /// Lease whose time begins anew.
+        /// Lease to renew.
         lease: i64,
     },
-    /// LeaseTimeToLive.
+    /// LeaseTimeToLive: returns a lease's time to live.
     LeaseTimeToLive {
-        /// Lease whose time is asked for.
+        /// Lease to look up.
         lease: i64,
-        /// Answer with the keys attached to it.
+        /// Whether to return the keys attached to the lease.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keys: bool,
     },
-    /// LeaseLeases.
+    /// LeaseLeases: lists all leases.
     Leases {},
-    /// Lock: waits until nobody is left in the queue under this name who came before.
+    /// Lock: joins the queue of a lock, and waits until all earlier entries have left it.
     Lock {
-        /// The lock.
+        /// Name of the lock.
         name: Text,
-        /// The lease that is to hold it, not 0.
+        /// Lease that will hold the lock. It must not be 0.
         lease: i64,
     },
-    /// Unlock.
+    /// Unlock: releases a lock, or leaves its queue.
     Unlock {
-        /// The lock.
+        /// Name of the lock.
         name: Text,
-        /// The lease that holds it, or waits for it.
+        /// Lease that holds the lock or waits for it.
         lease: i64,
     },
-    /// Campaign: the same queue for an election, in which a key holds a value. Whoever is first leads.
+    /// Campaign: joins the queue of an election, and waits to become its leader. It works like Lock, but the key holds
+    /// a value.
     Campaign {
-        /// The election.
+        /// Name of the election.
         name: Text,
-        /// The lease that is to lead, not 0.
+        /// Lease of the candidate. It must not be 0.
         lease: i64,
-        /// What it proclaims.
+        /// Value that the candidate proclaims.
         value: Text,
     },
-    /// Proclaim: whoever leads says something else.
+    /// Proclaim: changes the value of an election's leader.
     Proclaim {
-        /// The election.
+        /// Name of the election.
         name: Text,
-        /// The lease that leads.
+        /// Lease of the leader.
         lease: i64,
-        /// What it proclaims.
+        /// New value to proclaim.
         value: Text,
-        /// Revision at which its key was created, as Campaign was answered. In a plan 0, for what the client was told
-        /// last, or 1 if it never was.
+        /// Create revision of the leader's key, from the Campaign response. In a plan, 0 stands for the revision that
+        /// the client last received, or for 1 if it has received none.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
-    /// Resign. Whoever does not lead any more has nothing to give up, and is told the same.
+    /// Resign: gives up the leadership of an election. It also succeeds if the caller is no longer the leader.
     Resign {
-        /// The election.
+        /// Name of the election.
         name: Text,
-        /// The lease that leads.
+        /// Lease of the leader.
         lease: i64,
-        /// As for Proclaim.
+        /// Create revision of the leader's key, as in Proclaim.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
-    /// MemberAdd: a machine that does not belong to the cluster yet may join it.
+    /// MemberAdd: allows a new machine to join the cluster.
     MemberAdd {
-        /// Its number.
+        /// Number of the new member.
         new: u64,
-        /// Without a vote until it is promoted.
+        /// Whether to add the member as a learner, which has no vote until it is promoted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         learner: bool,
     },
-    /// MemberPromote: a learner gets its vote.
+    /// MemberPromote: promotes a learner to a voting member.
     MemberPromote {
-        /// Its number.
+        /// Number of the learner.
         new: u64,
     },
-    /// MemberRemove.
+    /// MemberRemove: removes a member permanently.
     MemberRemove {
-        /// Number of the member that leaves for good.
+        /// Number of the member to remove.
         old: u64,
     },
-    /// Compact: what was overwritten or deleted below a revision is forgotten.
+    /// Compact: discards the versions that were overwritten or deleted before a revision.
     Compact {
-        /// Oldest key-value revision that can be read from then on.
+        /// Oldest key-value revision that remains readable.
         revision: i64,
     },
-    /// Alarm, to say that a member's store has no space left: nothing is written until that is over.
+    /// Alarm: raises the NOSPACE alarm for a member. Writes are rejected until the alarm is disarmed.
     AlarmRaise {
-        /// Number of the member.
+        /// Number of the member whose alarm is raised.
         of: u64,
     },
-    /// Alarm, to say that there is space again.
+    /// Alarm: disarms the NOSPACE alarm of a member.
     AlarmDisarm {
-        /// Number of the member.
+        /// Number of the member whose alarm is disarmed.
         of: u64,
     },
-    /// MemberList. The [answer](super::Reply::names) names the members, as in `n1`; histories of earlier releases leave them out.
+    /// MemberList: lists the members. The [response](super::Reply::names) has their names, such as `n1`, except in
+    /// histories of earlier releases.
     MemberList {
-        /// Ask for this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
     },
-    /// Alarm, to look at them.
+    /// Alarm: lists the active alarms.
     Alarms {},
-    /// MoveLeader: only the member that leads can do it.
+    /// MoveLeader: transfers raft leadership. Only the current leader accepts this call.
     MoveLeader {
-        /// Number of the member that is to lead.
+        /// Number of the new leader.
         to: u64,
     },
-    /// Defragment: the member that is asked builds its own store anew.
+    /// Defragment: defragments the store of the member that receives the call.
     Defragment {},
-    /// Watch: one watch on a stream of its own.
+    /// Watch: opens a single watch on a new stream.
     Watch {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// First revision to hear of, 0 for what comes next.
+        /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// For how long the client listens, milliseconds.
+        /// Time for which the client listens, in milliseconds.
         for_ms: u64,
     },
-    /// A request of etcd's v2 API, over HTTP. It brings its own password.
+    /// A request to etcd's v2 API over HTTP. Each request carries its own credentials.
     V2 {
-        /// Who asks; nobody if empty.
+        /// User name, or empty for an anonymous caller.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         user: Text,
-        /// Password id.
+        /// Id that stands for the password.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         password: Text,
-        /// What.
+        /// The v2 request.
         ask: V2Ask,
     },
-    /// Put, with options.
+    /// Put with the less common options.
     PutWith {
         /// Key to write.
         key: Text,
-        /// Its new value.
+        /// Value to write.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         value: Text,
-        /// Answer with the previous pair.
+        /// Whether to return the previous key-value pair.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
-        /// The lease that the key goes with, 0 for none.
+        /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
-        /// What stays as it is.
+        /// Options that keep the key's current value or lease.
         #[serde(default)]
         options: PutOptions,
     },
-    /// Range, with options.
+    /// Range with the less common options.
     GetWith {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Read this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
-        /// Most pairs, 0 for all.
+        /// Maximum number of pairs to return, or 0 for no limit.
         #[serde(default, skip_serializing_if = "is_zero")]
         limit: i64,
-        /// Key-value revision of the state to read, 0 for the newest.
+        /// Key-value revision to read at, or 0 for the latest.
         #[serde(default, skip_serializing_if = "is_zero")]
         revision: i64,
-        /// Filters and order.
+        /// Filters and sort order.
         #[serde(default)]
         options: Box<GetOptions>,
     },
-    /// Watch, with options.
+    /// Watch with the less common options.
     WatchWith {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// First revision to hear of, 0 for what comes next.
+        /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// For how long the client listens, milliseconds.
+        /// Time for which the client listens, in milliseconds.
         for_ms: u64,
-        /// Filters, and what it asks for besides the changes.
+        /// Event filters and requests for additional information.
         #[serde(default)]
         options: WatchOptions,
     },
-    /// Leader: the key that leads an election.
+    /// Leader: returns the key of an election's current leader.
     Leader {
-        /// The election.
+        /// Name of the election.
         name: Text,
     },
-    /// Observe: the [answer](super::Reply::kvs) lists every leader of an election, and every value that it proclaims.
+    /// Observe: follows an election. The [response](super::Reply::kvs) lists every leader and every value that it
+    /// proclaims.
     Observe {
-        /// The election.
+        /// Name of the election.
         name: Text,
-        /// Time for which the client listens, milliseconds.
+        /// Time for which the client listens, in milliseconds.
         for_ms: u64,
     },
-    /// Status. The [answer](super::Reply::count) holds the applied index that the member reports.
+    /// Status: returns a member's status. The [response](super::Reply::count) holds the applied index that the member
+    /// reports.
     Status {},
-    /// Snapshot, read to its end. The answer holds the revision of the backup.
+    /// Snapshot: downloads a complete backup. The response holds the backup's revision.
     Snapshot {},
-    /// A health check. The [answer](super::Reply::names) is [`HealthProbe::HEALTHY`] or empty.
+    /// A health check. The [response](super::Reply::names) is [`HealthProbe::HEALTHY`] or empty.
     Health {
-        /// The endpoint that is asked.
+        /// Health endpoint to query.
         probe: HealthProbe,
     },
 }
@@ -395,12 +399,12 @@ pub enum HealthProbe {
 }
 
 impl HealthProbe {
-    /// The only name in the answer of a member that reports itself healthy.
+    /// The single name in the response of a member that reports itself healthy.
     pub const HEALTHY: &str = "healthy";
 }
 
 impl Op {
-    /// Whether a lease plays any part in it.
+    /// Returns whether the operation involves a lease, including lock and election calls.
     pub fn is_about_leases(&self) -> bool {
         match self {
             Op::LeaseGrant { .. }
@@ -423,7 +427,8 @@ impl Op {
         }
     }
 
-    /// Whether it has any of the less common options, or compares more than one key's equality.
+    /// Returns whether the operation uses a less common option, or a comparison of leases, of a range, or with a
+    /// relation other than equality.
     pub fn has_options(&self) -> bool {
         match self {
             Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
@@ -440,8 +445,8 @@ impl Op {
         }
     }
 
-    /// The call by which a member begins a call for a lock or an election: it takes the place in the queue, changes it, or gives
-    /// it up. `None` for any other call.
+    /// Returns the key-value operation with which a member starts a lock or election call. That operation creates,
+    /// updates or deletes the caller's key in the queue. Returns `None` for all other calls.
     pub fn place(&self) -> Option<Op> {
         let (Op::Lock { name, lease }
         | Op::Unlock { name, lease }
@@ -500,7 +505,7 @@ impl Op {
         })
     }
 
-    /// Whether it asks for something of the cluster or of a member, and leaves no entry of its own in the log.
+    /// Returns whether this is a cluster or maintenance call that has no log entry of its own.
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
@@ -514,7 +519,7 @@ impl Op {
         )
     }
 
-    /// Whether it asks for keys, so that it may stand in a transaction.
+    /// Returns whether this is a key-value operation, which is allowed inside a transaction.
     pub fn is_data(&self) -> bool {
         matches!(
             self,
@@ -527,8 +532,8 @@ impl Op {
         )
     }
 
-    /// Whether it asks for a member's own state, which may be old. A transaction that only compares needs no barrier either,
-    /// nor does a watch.
+    /// Returns whether a member serves the call from its local state, which may be stale, without a ReadIndex. This
+    /// includes watches and transactions that only compare.
     pub fn is_local(&self) -> bool {
         let is_local_get = |op: &Op| {
             matches!(
@@ -557,7 +562,7 @@ impl Op {
     }
 }
 
-/// The key that a lease has in the queue of a lock or an election.
+/// Returns the key that represents a lease in the queue of the lock or election `name`.
 pub fn place_key(name: &str, lease: i64) -> String {
     format!("{name}/{lease:x}")
 }

@@ -4,48 +4,48 @@ use super::is_zero;
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// What a put leaves as it is. The key must exist then.
+/// Options that make a put keep the key's current value or lease. With either option, the key must exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PutOptions {
-    /// Keep the value.
+    /// Whether to keep the current value.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_value: bool,
-    /// Keep the lease.
+    /// Whether to keep the current lease.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_lease: bool,
 }
 
-/// Which pairs of a range are answered, and in which order. A bound of 0 is none.
+/// Filters and sort order of a range request. A revision bound of 0 means no bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GetOptions {
-    /// Field by which the pairs are sorted; equal ones stay in the order of their keys.
+    /// Field by which the pairs are sorted. Ties stay in key order.
     #[serde(default)]
     pub sort_by: SortBy,
-    /// Greatest first.
+    /// Whether to sort in descending order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub descending: bool,
-    /// Leave the values out.
+    /// Whether to omit the values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keys_only: bool,
-    /// Lowest revision of the last put.
+    /// Minimum mod revision of the returned keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub min_mod_revision: i64,
-    /// Highest one.
+    /// Maximum mod revision of the returned keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub max_mod_revision: i64,
-    /// Lowest revision of the put that created the key.
+    /// Minimum create revision of the returned keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub min_create_revision: i64,
-    /// Highest one.
+    /// Maximum create revision of the returned keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub max_create_revision: i64,
 }
 
 impl GetOptions {
-    /// The [names](super::Reply::names) of an answer: the lease of each pair, then `more` if the limit has cut some off. Of an older
-    /// `revision` the leases are left out, since the model does not keep them.
+    /// Builds the [names](super::Reply::names) of a range response: the lease of each pair, then `more` if the limit
+    /// truncated the result. Leases are omitted for a read at a past `revision`, because the model does not keep them.
     pub fn names(revision: i64, leases: impl Iterator<Item = i64>, more: bool) -> Vec<Text> {
         let leases = leases.filter(|_| revision == 0);
         let leases = leases.map(|lease| format!("lease {lease}").into());
@@ -53,14 +53,14 @@ impl GetOptions {
     }
 }
 
-/// A field of a pair.
+/// Field by which the pairs of a range response are sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SortBy {
     /// The key.
     #[default]
     Key,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     Version,
     /// Revision of the put that created the key.
     CreateRevision,
@@ -70,27 +70,28 @@ pub enum SortBy {
     Value,
 }
 
-/// What a watch asks for.
+/// Event filters and other options of a watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WatchOptions {
-    /// Leave puts out.
+    /// Whether to filter out put events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_put: bool,
-    /// Leave deletions out.
+    /// Whether to filter out delete events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_delete: bool,
-    /// Ask for previous pairs. The [answer](super::Reply::kvs) has one for each change, an empty one where there was none.
+    /// Whether to request previous pairs. The [response](super::Reply::kvs) has one per event, which is empty if the
+    /// key did not exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prev_kv: bool,
-    /// Ask for progress notifications. Each is a [response](super::Reply::responses) with its revision and the count of changes
-    /// before it.
+    /// Whether to request progress notifications. Each is recorded as a [response](super::Reply::responses) with its
+    /// revision and the number of events before it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub progress: bool,
-    /// Open an equal watch on the same stream first, and cancel it halfway.
+    /// Whether to open an identical watch on the same stream before this one, and cancel it halfway.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin: bool,
-    /// The same, but the equal watch is opened second.
+    /// Whether to open an identical watch on the same stream after this one, and cancel it halfway.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin_behind: bool,
 }

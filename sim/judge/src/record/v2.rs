@@ -1,64 +1,64 @@
-//! What is asked over etcd's v2 API, which has keys, users and roles of its own.
+//! Requests of etcd's v2 API, which has its own keys, users and roles.
 
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// One request.
+/// A request of etcd's v2 API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum V2Ask {
     /// Writes a key.
     Put {
-        /// The key, with a `/` before it.
+        /// Key to write, with a leading `/`.
         key: Text,
-        /// Its new value. A judge tells reads apart by it, so that no two writes should have the same.
+        /// Value to write. Values should be unique, because the checker matches reads to writes by value.
         value: Text,
     },
     /// Reads a key.
     Get {
-        /// The key.
+        /// Key to read.
         key: Text,
-        /// Ask for what no majority knows better.
+        /// Whether to make a quorum read.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         quorum: bool,
     },
-    /// Waits for the next change of a key, for as long as the step may take.
+    /// Waits for the next change of a key, until the step times out.
     Watch {
-        /// The key.
+        /// Key to watch.
         key: Text,
     },
-    /// Makes a user, or gives it another password.
+    /// Creates a user, or changes an existing user's password.
     User {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Password id.
+        /// Id that stands for the password.
         password: Text,
-        /// Its roles; none for `root`, which has its own, and for another password.
+        /// Roles of the new user. Empty for a password change, and for `root`, which has its own role.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         roles: Vec<Text>,
     },
     /// Deletes a user.
     UserDelete {
-        /// Who.
+        /// Name of the user.
         name: Text,
     },
-    /// Gives a user a role.
+    /// Grants a role to a user.
     Grant {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Which.
+        /// Role to grant.
         role: Text,
     },
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     Revoke {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Which.
+        /// Role to revoke.
         role: Text,
     },
-    /// Makes a role.
+    /// Creates a role.
     Role {
-        /// Its name.
+        /// Name of the role.
         role: Text,
         /// Patterns of keys that may be read.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -69,36 +69,36 @@ pub enum V2Ask {
     },
     /// Deletes a role.
     RoleDelete {
-        /// Which.
+        /// Role to delete.
         role: Text,
     },
-    /// Gives a role a pattern for reading and writing.
+    /// Grants a role read and write access to a key pattern.
     Allow {
-        /// Which.
+        /// Name of the role.
         role: Text,
-        /// The pattern.
+        /// Key pattern to grant.
         pattern: Text,
     },
-    /// Takes a pattern for reading and writing from a role.
+    /// Revokes a role's read and write access to a key pattern.
     Forbid {
-        /// Which.
+        /// Name of the role.
         role: Text,
-        /// The pattern.
+        /// Key pattern to revoke.
         pattern: Text,
     },
-    /// Users and roles decide from now on.
+    /// Enables v2 authentication.
     Enable {},
-    /// Or no more.
+    /// Disables v2 authentication.
     Disable {},
 }
 
 impl V2Ask {
-    /// Whether it waits for a change.
+    /// Returns whether the request is a watch.
     pub(crate) fn is_watch(&self) -> bool {
         matches!(self, V2Ask::Watch { .. })
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the request is read-only: a get or a watch.
     pub fn is_read(&self) -> bool {
         matches!(self, V2Ask::Get { .. } | V2Ask::Watch { .. })
     }

@@ -1,4 +1,5 @@
-//! The calls of a history as clients saw them: sent, ended, told. Nothing that members recorded is read here.
+//! Extracts the calls of a history as the clients saw them: send time, end time and response. Member records are not
+//! read.
 
 use crate::model::Refusal;
 use crate::noncommittal::tells_nothing;
@@ -6,60 +7,66 @@ use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The end of a call that never ended: later than every event.
+/// End event index of a call that never returned. It is later than every event.
 pub(super) const NEVER: usize = usize::MAX;
 
-/// What the client was told.
+/// Result of a call, as the search interprets it.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Told<'h> {
-    /// It was done.
+    /// The call succeeded with this response.
     Done(&'h Reply),
-    /// It was refused, and had no effect.
+    /// The call was rejected with an error that the model can verify, and had no effect.
     Refused(Refusal),
-    /// Nothing, or nothing that says anything about the call's effect.
+    /// The outcome is indeterminate: the call may or may not have taken effect.
     Unknown,
-    /// It was refused for its form, or because the cluster could not: no effect, and no word about any state.
+    /// The call was rejected as malformed, or the cluster could not serve it. It had no effect and reveals nothing
+    /// about the state.
     Nothing,
 }
 
-/// One call.
+/// A call as its client observed it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call<'h> {
     pub(super) number: u64,
     pub(super) client: &'h str,
     pub(super) member: u64,
-    /// The login whose token was presented.
+    /// Number of the login whose token was presented.
     pub(super) token: Option<u64>,
-    /// Whom that login named.
+    /// User of the presented token, or empty without a token.
     pub(super) user: &'h str,
     pub(super) op: &'h Op,
-    /// Number of the event that sent it, and its time in microseconds.
+    /// Index of the call's invoke event. `sent_us` is its time in microseconds.
     pub(super) sent: usize,
     pub(super) sent_us: u64,
-    /// The same of the event that ended it; [`NEVER`] without one.
+    /// Index of the call's return event, or [`NEVER`] if there is none. `ended_us` is its time in microseconds.
     pub(super) ended: usize,
     pub(super) ended_us: u64,
     pub(super) told: Told<'h>,
-    /// Whether the rules allow that its token had died of age, or had made room for others.
+    /// Whether the token rules allow the call's token to have expired or been evicted.
     pub(super) may_have_died: bool,
     /// For a login: whether any call presents its token.
     pub(super) token_is_used: bool,
-    /// Whether it is to have a place in the order although a member answers it from its own state.
+    /// Whether this serializable read must be placed in the order like a linearizable call.
     pub(super) takes_place: bool,
 }
 
-/// Why calls could not be read.
+/// A call that the search cannot check, and the reason.
 #[derive(Debug)]
 pub(super) struct Unreadable {
     pub(super) sentence: String,
     pub(super) call: u64,
 }
 
-/// Collects the calls, in the order in which they were sent.
+/// Collects the calls in the order in which they were sent.
 ///
 /// # Errors
-/// A refusal that no rule knows; or a call about leases: when one ends of itself, and takes its keys with it, no client is
-/// told; or about old revisions, where the cluster forgets them by itself; or a watch, whose answer is that of many moments; or a signed token, which says of itself until when it is good.
+/// Returns an error for the first call that cannot be checked from client observations alone:
+/// - a rejection that the model does not know;
+/// - a call that involves leases, because clients do not see a lease expire and delete its keys;
+/// - a call that depends on past revisions, if automatic compaction is enabled;
+/// - a watch, whose response spans many states;
+/// - a call that reports one member's state or has less common options;
+/// - a call authenticated by a certificate, or one that yields a JWT, which carries its own expiry.
 pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
     let mut calls: Vec<Call<'_>> = Vec::new();
     let mut places = BTreeMap::new();
@@ -116,7 +123,7 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
             }
             What::Return { call, outcome } => {
                 let Some(place) = places.get(call) else {
-                    continue; // Cannot be: the judge has seen to it that answers have questions.
+                    continue; // Unreachable: validation ensures that every return has an invoke.
                 };
                 let call = &mut calls[*place];
                 (call.ended, call.ended_us) = (event, at.at_us);
@@ -130,7 +137,8 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
     Ok(calls)
 }
 
-/// Refuses a call whose answer hangs on more than the order of calls. `forgets` says that the cluster compacts by itself.
+/// Rejects a call whose response depends on more than the order of calls. `forgets` is whether automatic compaction is
+/// enabled.
 fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unreadable> {
     let why = if op.is_about_leases() {
         "is about leases, and what clients saw does not tell when those end"
@@ -151,7 +159,7 @@ fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unread
     })
 }
 
-/// Whether the answer hangs on what has been compacted.
+/// Returns whether the response depends on which revisions have been compacted.
 fn asks_for_the_past(op: &Op) -> bool {
     match op {
         Op::Compact { .. } => true,
@@ -163,8 +171,8 @@ fn asks_for_the_past(op: &Op) -> bool {
     }
 }
 
-/// The calls as they would have been read from the same history without the answers of those that are not in the set: one
-/// whose answer is lost may have had any, and may have taken effect at any later time, or never.
+/// Returns the calls as if only the responses of those in `set` had been received. Every other call gets an unknown
+/// outcome: it may have taken effect at any time after it was sent, or never.
 pub(super) fn with_answers_of<'h>(
     calls: &[Call<'h>],
     set: &BTreeSet<usize>,
@@ -177,7 +185,8 @@ pub(super) fn with_answers_of<'h>(
             call.told = Told::Unknown;
         }
     }
-    // A login that was refused may now have given a token, which may have died or have made others die.
+    // A rejected login whose response is dropped may have issued a token, which may have expired or evicted other
+    // tokens.
     note_deaths(&mut left, rules);
     left
 }
@@ -218,9 +227,11 @@ fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadabl
     })
 }
 
-/// Notes whose token may have died without an auth change. A use renews a token only once its member has reported it, and
-/// clients cannot see whether that happened; so age counts from the login, and a crowd from all logins of the user. That
-/// lets some false refusals pass, and accuses nobody of a right one.
+/// Marks the calls whose token may have expired or been evicted without an auth change.
+///
+/// A use refreshes a token only after its member reports the use, which clients cannot see. A token's age is therefore
+/// counted from its login, and all logins of the user count towards the per-user limit. This accepts some wrong
+/// rejections but never reports a correct one.
 fn note_deaths(calls: &mut [Call<'_>], rules: TokenRules) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
@@ -246,27 +257,29 @@ fn note_deaths(calls: &mut [Call<'_>], rules: TokenRules) {
 }
 
 impl Call<'_> {
-    /// Whether a member answers it from its own state, which may be old, so that it needs no place in the order.
+    /// Returns whether the call is served from a member's possibly stale state and is left out of the order.
     pub(super) fn is_local(&self) -> bool {
         self.op.is_local() && !self.takes_place
     }
 
-    /// Whether its client was told something about the state.
+    /// Returns whether the call has a response that reveals something about the state.
     pub(super) fn is_answered(&self) -> bool {
         matches!(self.told, Told::Done(_) | Told::Refused(_))
     }
 
-    /// Event after which it may stand in the order. What a member's own state shows may be as old as the run.
+    /// Returns the event after which the call may be placed. A serializable read may show any state since the start of
+    /// the run.
     pub(super) fn earliest(&self) -> usize {
         if self.takes_place { 0 } else { self.sent }
     }
 
-    /// Whether its member had answered the other call before this one was sent, and so had applied what that shows.
+    /// Returns whether the same member answered `other` before this call was sent, and had therefore applied the state
+    /// that `other` shows.
     pub(super) fn comes_after(&self, other: &Call<'_>) -> bool {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }
 
-    /// Whether it can change nothing, whatever the state.
+    /// Returns whether the call leaves every state unchanged.
     pub(super) fn only_reads(&self) -> bool {
         only_reads(self.op)
     }
@@ -286,7 +299,7 @@ fn only_reads(op: &Op) -> bool {
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).all(only_reads),
-        // Who leads, and how large a store is, no answer of another call tells.
+        // No other response reveals the leader or the size of a store, so maintenance calls count as reads.
         op => op.is_maintenance(),
     }
 }

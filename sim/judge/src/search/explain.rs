@@ -1,5 +1,5 @@
-//! Why there is no order, in words: a few calls that cannot be ordered, how far they can, and what is wrong with the next.
-//! Which calls these are is [`shrink`](super::shrink)'s business.
+//! Explains why a history has no valid order: a small set of conflicting calls, how far they can be ordered, and why
+//! the next call is wrong. [`shrink`](super::shrink) selects the calls.
 
 use super::calls::{Call, NEVER, Told};
 use super::order::{Found, Search};
@@ -13,35 +13,35 @@ use crate::record::{Op, TokenRules};
 use crate::words;
 use std::collections::BTreeSet;
 
-/// Why no order explains what clients were told.
+/// Explanation of why no order of the calls explains the responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// The property that is broken: `LIN`, or another if the calls make it plain.
+    /// The violated property: `LIN`, or a more specific one if the calls identify it.
     pub property: &'static str,
-    /// What happened and what should have, in one sentence.
+    /// One sentence that states what happened and what was expected.
     pub sentence: String,
-    /// Calls whose answers no order explains, whatever those of all others were.
+    /// Numbers of the calls whose responses no order explains, regardless of all other responses.
     pub calls: Vec<u64>,
-    /// Whether each of them is needed: without the answer of any one of them an order was found. If not, the search for
-    /// fewer calls ran out of its budget.
+    /// Whether `calls` is minimal: dropping any one response allows a valid order. If false, the minimisation ran out
+    /// of budget.
     pub is_minimal: bool,
-    /// The set, and how far it can be ordered, a line each.
+    /// Lines that list the calls and show how far they can be ordered.
     pub lines: Vec<String>,
 }
 
-/// Most calls that are listed, a line each; more would not be read.
+/// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// How long is looked for an order of all calls, to say how far it goes.
+/// Budget of the search for the longest valid prefix of an order of all calls.
 const LOOK: Budget = Budget {
     steps: 300_000,
     states: 100_000,
 };
 
-/// What there is to say if no single call can be blamed.
+/// Fallback explanation for when no single call can be identified as wrong.
 const CONTRADICT: &str = "their times and answers contradict each other";
 
-/// Explains a proof.
+/// Builds the explanation for a proof that no valid order exists.
 pub(super) fn explain<'h>(
     calls: &[Call<'h>],
     rules: TokenRules,
@@ -70,7 +70,7 @@ pub(super) fn explain<'h>(
     }
 }
 
-/// The calls of the set, and the logins of their tokens.
+/// Lists the calls of the counterexample and the logins that issued their tokens.
 fn listed(calls: &[Call<'_>], shrunk: &Shrunk) -> Vec<String> {
     let count = shrunk.set.len();
     let mut lines = vec![match (count, shrunk.is_minimal) {
@@ -94,7 +94,7 @@ fn listed(calls: &[Call<'_>], shrunk: &Shrunk) -> Vec<String> {
     lines
 }
 
-/// The property, the sentence and further lines.
+/// The violated property, a one-sentence summary and further lines of explanation.
 type Reason = (&'static str, String, Vec<String>);
 
 fn of_contradiction(calls: &[Call<'_>], contradiction: &Contradiction) -> Reason {
@@ -125,7 +125,7 @@ fn of_contradiction(calls: &[Call<'_>], contradiction: &Contradiction) -> Reason
 fn of_search(calls: &[Call<'_>], shrunk: &Shrunk, deepest: &[usize]) -> Reason {
     let shown: BTreeSet<usize> = shrunk.set.union(&shrunk.logins).copied().collect();
     let mut lines = vec![how_far(calls, deepest, &shown)];
-    // Without the answers of the others hardly anything is known, so what is right is said of an order of all calls.
+    // The counterexample alone says little about the state, so derive the expected result from an order of all calls.
     let Some(beginning) = beginning(calls, &shown) else {
         return ("LIN", CONTRADICT.to_owned(), lines);
     };
@@ -146,17 +146,17 @@ fn of_search(calls: &[Call<'_>], shrunk: &Shrunk, deepest: &[usize]) -> Reason {
     (property, what, lines)
 }
 
-/// The longest beginning of an order of all calls.
+/// The longest valid prefix of an order of all calls.
 struct Beginning {
     last: Option<usize>,
-    /// The state behind it.
+    /// State after the prefix.
     state: State,
-    /// Of the calls in question, the one that should come next.
+    /// The call of the counterexample that should come next.
     next: usize,
 }
 
-/// How far all calls can be put in order. `None` if all that are in question can stand in it, or if their answers
-/// contradict each other without a search.
+/// Finds the longest valid prefix of an order of all calls. Returns `None` if the prefix contains all calls in `shown`,
+/// or if the responses contradict each other even without a search.
 fn beginning(calls: &[Call<'_>], shown: &BTreeSet<usize>) -> Option<Beginning> {
     let ground = Ground::new(calls, |_| true).ok()?;
     let whole = Problem::new(&ground, Scope::Whole);
@@ -200,7 +200,7 @@ fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> Stri
     format!("the longest order of them is: call {}", names.join(", "))
 }
 
-/// Which property the call breaks in this state, and how.
+/// Returns the property that `next` violates in `state`, and a description of the violation.
 fn blame(
     calls: &[Call<'_>],
     kept: &BTreeSet<usize>,
@@ -250,7 +250,7 @@ fn takes(op: &Op) -> bool {
             | Op::RevokePermission { .. }
             | Op::RoleDelete { .. }
             | Op::UserDelete { .. }
-            | Op::GrantPermission { .. } // A lesser kind in place of a greater one.
+            | Op::GrantPermission { .. } // It may replace a permission with a weaker one.
             | Op::AuthEnable {}
     )
 }
@@ -262,7 +262,7 @@ fn gives(op: &Op) -> bool {
     )
 }
 
-/// What the state holds that the call is about.
+/// Describes the parts of the state that are relevant to the call, one line each.
 fn about(next: &Call<'_>, state: &State) -> Vec<String> {
     let accounts = state.model.accounts();
     let flag = if accounts.is_enabled() { "on" } else { "off" };
@@ -310,7 +310,7 @@ fn role_gives(state: &State, role: &str) -> String {
     format!("role {role} gives [{}]", grants.join(", "))
 }
 
-/// `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+/// Describes a call, such as `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(super) fn call(call: &Call<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",

@@ -1,6 +1,7 @@
-//! Auth changes of unknown outcome that must have taken effect, and by when; and those that cannot have. A user's part is
-//! searched without the change, or with nothing but its effect: if that has no order, the question is settled. It makes
-//! few of the many unknown calls a matter of choice, and choices are what a search is lost in.
+//! Finds auth changes of unknown outcome that must have taken effect, and the event by which they did.
+//!
+//! Each relevant slice is searched without the change. If the slice then has no valid order, the change is required.
+//! This leaves fewer optional calls, whose choices are the main cost of the search.
 
 use super::order::{Found, Search};
 use super::problem::{Forced, Ground, Problem};
@@ -8,21 +9,21 @@ use super::slice::Slice;
 use super::state::Scope;
 use crate::linearizability::Budget;
 
-/// Most steps for one question; one that takes more is left open.
+/// Budget of one trial search. A trial that exceeds it proves nothing.
 const QUESTION: Budget = Budget {
     steps: 5_000,
     states: usize::MAX,
 };
 
 impl Forced {
-    /// Asks about every optional auth change.
+    /// Tests for every optional auth change whether some slice requires it.
     pub(super) fn find<'h>(ground: &Ground<'_, 'h>, slices: &[Slice<'h>]) -> Forced {
         let mut forced = Forced::default();
         let whole = Problem::new(ground, Scope::Whole);
         for id in &whole.optional {
             let op = whole.call(*id).op;
             if whole.twin[*id].is_some() {
-                continue; // It is tried only after its twin.
+                continue; // The call is tried only after its identical predecessor.
             }
             for slice in slices.iter().filter(|slice| slice.changes_with(op)) {
                 let part = Problem::new(ground, Scope::Part(slice));
@@ -35,7 +36,8 @@ impl Forced {
         forced
     }
 
-    /// The event before which the part needs the call, if it does.
+    /// Returns the event before which the call `id` must take effect for the slice to have an order, or `None` if the
+    /// call is not needed.
     fn needed_by(&mut self, mut part: Problem<'_, '_, '_>, id: usize) -> Option<usize> {
         let mut without = vec![id];
         for other in &part.optional {
@@ -47,7 +49,7 @@ impl Forced {
         if self.has_order(&part) {
             return None;
         }
-        // The shortest beginning of the part that cannot do without it. What ends later may still come before, or not.
+        // Bisect for the shortest prefix of the slice that needs the call. Calls that end later become optional.
         let mut ends: Vec<usize> = part.required.iter().map(|id| part.ended(*id)).collect();
         ends.sort_unstable();
         let (required, optional) = (part.required.clone(), part.optional.clone());

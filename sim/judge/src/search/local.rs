@@ -1,6 +1,8 @@
-//! Reads of a member's own state, held against an order that was found: each must show one of the states that the order
-//! passes through up to the read's end, and a member must not go back behind what it has answered. Another order might do
-//! where this one does not, so a read that does not fit proves nothing.
+//! Checks serializable reads against an order that the search found.
+//!
+//! Each read must show a state that the order reaches before the read returns, and no member may go back to a state
+//! older than one it has already served. A read that does not fit proves no violation, because another order might
+//! explain it.
 
 use super::calls::Call;
 use super::solve::{Solved, solve};
@@ -8,13 +10,16 @@ use super::state::{Scope, State, Step};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
-/// How many reads get a place one by one; behind them all do at once.
+/// Number of unexplained reads that are added to the search one at a time. After that, all remaining reads are added at
+/// once.
 const SINGLE_MAX: usize = 8;
 
-/// The first local read that the order does not explain, if no other order was found that explains them all.
+/// Returns the first serializable read that `order` does not explain, unless another order is found that explains all
+/// reads.
 ///
-/// Calls that ran at the same time can stand either way round, and a read can show which of them came first. So what does not
-/// fit gets a place of its own, anywhere before its end and behind what its member had answered, and the search begins again.
+/// Concurrent calls can be ordered either way, and a read can reveal which came first. An unexplained read is therefore
+/// added to the search, which then runs again. The read may be placed anywhere before its return and after the calls
+/// that its member had already answered.
 pub(super) fn unexplained(
     calls: &mut [Call<'_>],
     order: &[usize],
@@ -39,10 +44,12 @@ pub(super) fn unexplained(
     Some(first)
 }
 
-/// A local read that was placed: when it ended, and after how many calls of the order it stands.
+/// A call that a member answered: the index of its return event, and the number of ordered calls whose effects it
+/// showed.
 type Stands = (usize, usize);
 
-/// The first local read that fits nowhere in the order, or has a place in it behind which its member had been.
+/// Returns the first serializable read that matches no state of the order, or is placed before a state that its member
+/// had already served.
 fn misfit(calls: &[Call<'_>], order: &[usize]) -> Option<usize> {
     let mut states = vec![State::default()];
     for id in order {
@@ -53,14 +60,14 @@ fn misfit(calls: &[Call<'_>], order: &[usize]) -> Option<usize> {
         };
         states.push(next);
     }
-    // The latest sending among the first so many calls.
+    // `reached[n]` is the latest send event among the first `n` calls of the order.
     let mut reached = vec![0];
     for id in order {
         let so_far = reached.last().copied().unwrap_or(0);
         reached.push(calls[*id].sent.max(so_far));
     }
     let mut by_member: BTreeMap<u64, Vec<Stands>> = BTreeMap::new();
-    // A member has applied what it answers before it does.
+    // A member has applied a call before it answers it.
     for (place, id) in (1..).zip(order) {
         let call = &calls[*id];
         if call.is_answered() {

@@ -1,12 +1,18 @@
-//! Whether any order of a history's calls explains what clients were told, from what clients saw alone: neither the log
-//! nor any member's word is read. So it judges histories that have nothing else, and it is a second opinion on those that
-//! have.
+//! Searches for an order of a history's calls that explains all responses, using only the clients' observations.
 //!
-//! Stages: [`calls`] reads what clients saw; [`problem`] says which calls must have a place and between which events, with
-//! the help of [`facts`] about keys; [`mod@slice`] cuts out what concerns one user or one role, where a contradiction shows
-//! soonest, and [`forced`] finds there what must have happened; [`order`] searches, and [`mod@solve`] has it search again and
-//! again with the alternatives in another order; [`state`] says what is right where; [`local`] looks at reads that need not be up to date; [`shrink`]
-//! finds few calls that have no order already, and [`explain`] says in words why; [`opinion`] is what the judge asks.
+//! The search reads neither the log nor any member's records. It is the only check for histories without such records,
+//! and a cross-check for the others.
+//!
+//! Stages:
+//! - [`calls`] extracts the calls and their responses.
+//! - [`problem`] determines which calls must be placed and between which events, using [`facts`] about keys.
+//! - [`mod@slice`] selects the calls that concern one user or role, where contradictions show soonest.
+//! - [`forced`] uses those slices to find calls of unknown outcome that must have taken effect.
+//! - [`order`] runs one search, and [`mod@solve`] restarts it with the candidates in different orders.
+//! - [`state`] decides whether a response is correct in a given state.
+//! - [`local`] checks serializable reads, which may be stale.
+//! - [`shrink`] minimises a counterexample, and [`explain`] describes it.
+//! - [`opinion`] turns the result into a verdict.
 
 mod calls;
 mod explain;
@@ -36,37 +42,39 @@ pub use crate::linearizability::Budget;
 use crate::record::History;
 use solve::{Solved, solve};
 
-/// What a search says of a history.
+/// Result of searching a history for a valid order of its calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settled {
-    /// An order explains every answer.
+    /// An order explains every response.
     Ordered,
-    /// An order explains every answer but that of a read of a member's own state, for which another might do.
+    /// The order that was found explains every response except that of a serializable read. Another order might explain
+    /// it.
     Misfit {
-        /// The read.
+        /// Number of the unexplained read.
         call: u64,
-        /// What is wrong, in a sentence.
+        /// One-sentence description of the problem.
         sentence: String,
     },
-    /// No order does.
+    /// No order explains all responses.
     Impossible(Explanation),
-    /// The budget ran out first.
+    /// The budget ran out before the search finished.
     Open {
-        /// Most calls that could be put in order.
+        /// Largest number of required calls that could be ordered.
         ordered: usize,
-        /// How many had to be.
+        /// Number of calls that had to be ordered.
         required: usize,
     },
-    /// An answer that no rule knows, or a call whose effect others than clients decide.
+    /// The history has a call that the search does not support: its error is unknown to the model, or its result
+    /// depends on more than client calls.
     Unreadable {
-        /// The call.
+        /// Number of the unsupported call.
         call: u64,
-        /// What is wrong, in a sentence.
+        /// One-sentence description of the problem.
         sentence: String,
     },
 }
 
-/// Settles a history that the judge has read without finding it defective.
+/// Searches for an order of the calls that explains all responses. The history must already have passed validation.
 pub fn find_order(history: &History, budget: Budget) -> Settled {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,

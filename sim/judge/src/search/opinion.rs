@@ -1,34 +1,34 @@
-//! What the judge makes of the search: the verdict on a history that has nothing but what clients saw, and a second
-//! opinion on one whose members' records have been judged.
+//! Turns search results into verdicts. The search decides alone for a history without member records, and cross-checks
+//! the verdict for a history with them.
 
 use super::{Budget, Explanation, Settled, find_order};
 use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Budget where the search alone judges: some tens of seconds, and a few hundred megabytes.
+/// Budget if the search is the only check. It allows some tens of seconds and a few hundred megabytes.
 const ALONE: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Budget of a second opinion: less than a second.
+/// Budget of a cross-check. It allows less than a second.
 const SECOND: Budget = Budget {
     steps: 300_000,
     states: 200_000,
 };
 
-/// Most calls of a history on which a second opinion is asked after a violation.
+/// Maximum number of calls in a history with a violation for which the cross-check runs.
 const VIOLATION_CALLS_MAX: usize = 3_000;
 
-/// Most calls of a history on which one is asked although the judge has nothing to object.
+/// Maximum number of calls in a passing history for which the cross-check runs.
 const PASSED_CALLS_MAX: usize = 400;
 
-/// One seed in so many gets a second opinion although the judge has nothing to object: often enough that a night of
-/// fuzzing holds thousands of them, rarely enough that nobody waits for it.
+/// One in this many seeds is cross-checked even if its history passes. This gives thousands of cross-checks per night
+/// of fuzzing at negligible cost.
 const PASSED_SEEDS: u64 = 64;
 
-/// Whether the history holds nothing of what members recorded of calls, so that the search alone can judge it.
+/// Returns whether the history has no member records of calls, so that only the search can check it.
 pub(crate) fn is_bare(history: &History) -> bool {
     !history.events.iter().any(|event| {
         matches!(
@@ -38,7 +38,7 @@ pub(crate) fn is_bare(history: &History) -> bool {
     })
 }
 
-/// Judges a history by what clients saw alone.
+/// Checks a history using only the clients' observations.
 pub(crate) fn judge_alone(history: &History) -> Verdict {
     if let Some(verdict) = refused_as_old(history) {
         return verdict;
@@ -58,11 +58,12 @@ pub(crate) fn judge_alone(history: &History) -> Verdict {
     }
 }
 
-/// A refusal as old needs no order to be wrong: no change of auth is a reason for it, if tokens are simple.
+/// Reports a call that was rejected for an old auth revision. With simple tokens this is always wrong, so no search is
+/// needed.
 fn refused_as_old(history: &History) -> Option<Verdict> {
     let mut events = history.events.iter();
     if events.any(|event| matches!(event.what, What::Signed(_))) {
-        return None; // A signed token can be too old.
+        return None; // A JWT can have an old auth revision.
     }
     let calls = history.events.iter().filter_map(|event| match &event.what {
         What::Return {
@@ -79,7 +80,7 @@ fn refused_as_old(history: &History) -> Option<Verdict> {
     Some(Verdict::violation("P18", sentence, vec![first]))
 }
 
-/// Adds what clients alone can tell to a verdict that rests on the members' records.
+/// Cross-checks a verdict that is based on member records against the clients' observations, and adds the findings.
 pub(crate) fn second(history: &History, verdict: Verdict) -> Verdict {
     let calls = || {
         let sent = |what: &What| matches!(what, What::Invoke { .. });
@@ -98,7 +99,8 @@ pub(crate) fn second(history: &History, verdict: Verdict) -> Verdict {
 }
 
 fn comment(history: &History, mut verdict: Verdict) -> Verdict {
-    // Later calls may contradict each other as well, but the verdict is not about them.
+    // Prefer a contradiction within the calls of the verdict. Later calls may conflict too, but the verdict is not
+    // about them.
     let until_then = find_order(&until_answered(history, &verdict.calls), SECOND);
     let settled = match until_then {
         Settled::Impossible(_) => until_then,
@@ -132,13 +134,13 @@ fn comment(history: &History, mut verdict: Verdict) -> Verdict {
                     .to_owned(),
             );
         }
-        // That the search has no opinion explains nothing.
+        // An inconclusive search adds nothing to the explanation.
         Settled::Open { .. } | Settled::Unreadable { .. } => {}
     }
     verdict
 }
 
-/// The history up to the last answer to one of `calls`.
+/// Returns the history up to the last response to any of `calls`.
 fn until_answered(history: &History, calls: &[u64]) -> History {
     let is_answer = |what: &What| matches!(what, What::Return { call, .. } if calls.contains(call));
     let last = history
@@ -152,7 +154,8 @@ fn until_answered(history: &History, calls: &[u64]) -> History {
     }
 }
 
-/// A verdict that two ways of judging do not share is none.
+/// Cross-checks a passing verdict. If the search finds no valid order, the two checks disagree and the verdict becomes
+/// `Undecided`.
 fn doubt(history: &History, verdict: Verdict) -> Verdict {
     match find_order(history, SECOND) {
         Settled::Impossible(found) => {

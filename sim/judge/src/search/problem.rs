@@ -1,7 +1,8 @@
-//! What is to be put in order: which calls must have a place, which may have one, and between which events.
+//! Defines the ordering problem: which calls are required, which are optional, and between which events each must be
+//! placed.
 //!
-//! An answer's key-value revision says where its call stands among the others that have one. That moves the ends of the
-//! calls' intervals towards each other, and often shows without any search that there is no order.
+//! The key-value revision in a response orders its call relative to all other calls that report a revision. This
+//! narrows the calls' intervals, and often proves without a search that no order exists.
 
 use super::calls::{Call, NEVER, Told};
 use super::facts::{At, Facts, Orphan};
@@ -9,59 +10,59 @@ use super::state::Scope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is known before any search.
+/// Constraints on the order of the calls, derived before any search.
 #[derive(Debug)]
 pub(super) struct Ground<'c, 'h> {
     pub(super) calls: &'c [Call<'h>],
-    /// Calls that must have a place, in the order in which they were sent.
+    /// Calls that must be placed, in the order in which they were sent.
     required: Vec<usize>,
-    /// Calls that may have one, in the same order.
+    /// Calls that may be placed or left out, in the order in which they were sent.
     optional: Vec<usize>,
-    /// Event after which each call may stand.
+    /// For each call, the event after which it may be placed.
     sent: Vec<usize>,
-    /// Event before which it must stand.
+    /// For each call, the event before which it must be placed.
     ended: Vec<usize>,
-    /// Place of each required call among the revisions, where it is known.
+    /// For each required call, its position among the key-value revisions, if known.
     at: Vec<Option<At>>,
     facts: Facts<'h>,
-    /// Calls of unknown outcome that must have taken effect.
+    /// For each call, whether it must have taken effect although its outcome is unknown.
     certain: Vec<bool>,
-    /// For each read of a member's own state that has a place: the required calls behind which it stands.
+    /// For each serializable read that is part of the search, the required calls that must precede it.
     behind: BTreeMap<usize, Vec<usize>>,
 }
 
-/// A part of a history to be ordered.
+/// The calls that one search must order: the whole history or a slice of it.
 #[derive(Debug)]
 pub(super) struct Problem<'g, 'c, 'h> {
     pub(super) ground: &'g Ground<'c, 'h>,
     pub(super) scope: Scope<'g, 'h>,
-    /// Calls that must have a place, the one that may come first first.
+    /// Calls that must be placed, sorted by their earliest possible position.
     pub(super) required: Vec<usize>,
-    /// Calls that may have one, in the order in which they were sent.
+    /// Calls that may be placed or left out, in the order in which they were sent.
     pub(super) optional: Vec<usize>,
-    /// The optional call, sent before this one, that is exactly like it.
+    /// For each optional call, the previous optional call with the same token and operation, if any.
     pub(super) twin: Vec<Option<usize>>,
 }
 
-/// What is known of unknown auth changes.
+/// Conclusions about auth changes of unknown outcome.
 #[derive(Debug, Default)]
 pub(super) struct Forced {
-    /// Calls that must have taken effect, and the event before which.
+    /// Calls that must have taken effect, each with the event before which it did.
     pub(super) by: BTreeMap<usize, usize>,
-    /// Calls that cannot have.
+    /// Calls that cannot have taken effect.
     pub(super) never: BTreeSet<usize>,
-    /// Steps that it took.
+    /// Number of search steps spent on these conclusions.
     pub(super) steps: u64,
 }
 
-/// Why no order can exist, found without a search.
+/// A conflict that rules out every order and is found without a search.
 #[derive(Clone, Debug)]
 pub(super) enum Contradiction {
-    /// Two calls made the same revision.
+    /// Two calls created the same revision.
     SameRevision { first: usize, second: usize },
-    /// The first call stands before the second by the revisions, but the second had ended before the first was sent.
+    /// The revisions put `first` before `second`, but `second` returned before `first` was sent.
     Backwards { first: usize, second: usize },
-    /// A call saw a pair that nobody can have written.
+    /// A call returned a key-value pair that no call can have written.
     Orphan {
         reader: usize,
         key: String,
@@ -70,10 +71,11 @@ pub(super) enum Contradiction {
 }
 
 impl<'c, 'h> Ground<'c, 'h> {
-    /// Makes calls for which `is_kept` holds required; of the others, those that may have had an effect are optional.
+    /// Derives the constraints. Answered calls for which `is_kept` holds are required. Other calls are optional if they
+    /// may have had an effect.
     ///
     /// # Errors
-    /// What contradicts itself.
+    /// Returns a contradiction if the responses rule out every order.
     pub(super) fn new(
         calls: &'c [Call<'h>],
         is_kept: impl Fn(usize) -> bool,
@@ -117,7 +119,7 @@ impl<'c, 'h> Ground<'c, 'h> {
         Ok(ground)
     }
 
-    /// Makes required what must have happened, because somebody saw what only that call can have written.
+    /// Makes an optional call required if a read returned a pair that only this call can have written.
     fn promote(&mut self) -> Result<(), Contradiction> {
         let pinned = self.facts.pin(self.calls, &self.optional);
         let pinned = pinned.map_err(|orphan| Contradiction::Orphan {
@@ -138,7 +140,7 @@ impl<'c, 'h> Ground<'c, 'h> {
         Ok(())
     }
 
-    /// A required call whose answer shows the pair.
+    /// Returns a required call whose response contains the pair.
     fn reader_of(&self, orphan: &Orphan) -> usize {
         let shows = |id: &&usize| match self.calls[**id].told {
             Told::Done(reply) => reply
@@ -158,7 +160,7 @@ impl<'c, 'h> Ground<'c, 'h> {
         self.required.sort_unstable();
     }
 
-    /// Makes required what must have happened, and by when; leaves out what cannot have.
+    /// Makes the forced calls required, with their deadlines, and drops the calls that cannot have taken effect.
     pub(super) fn adopt(&mut self, forced: &Forced) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
@@ -167,12 +169,12 @@ impl<'c, 'h> Ground<'c, 'h> {
         }
     }
 
-    /// Event before which a call must stand.
+    /// Returns the event before which a call must be placed.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.ended[id]
     }
 
-    /// Moves the ends of kept calls towards each other, as the revisions tell.
+    /// Narrows the intervals of the required calls according to the order of their revisions.
     fn narrow(&mut self) -> Result<(), Contradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
         for (id, at) in self.at.iter().enumerate() {
@@ -181,7 +183,7 @@ impl<'c, 'h> Ground<'c, 'h> {
             }
         }
         ranked.sort_unstable();
-        // At equal rank calls may stand in any order, unless they write.
+        // Reads of the same revision may be in any order, but only one call can write the next revision.
         let groups: Vec<&[(i64, bool, usize)]> = ranked
             .chunk_by(|one, other| (one.0, one.1) == (other.0, other.1))
             .collect();
@@ -222,7 +224,7 @@ impl<'c, 'h> Ground<'c, 'h> {
 }
 
 impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
-    /// The part of the ground that the scope covers.
+    /// Builds the problem for the calls that `scope` covers.
     pub(super) fn new(ground: &'g Ground<'c, 'h>, scope: Scope<'g, 'h>) -> Problem<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
             Scope::Whole => true,
@@ -240,13 +242,13 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         problem
     }
 
-    /// Whether the call must have taken effect although its answer is lost.
+    /// Returns whether the call must have taken effect although its outcome is unknown.
     pub(super) fn is_certain(&self, id: usize) -> bool {
         self.ground.certain[id]
     }
 
-    /// What is left of it after the calls that are placed, as far as the calls that end by an event. What ends later may
-    /// still come before, or not.
+    /// Returns the problem for the unplaced calls that were sent before the event `until`. Required calls that end
+    /// after `until` become optional.
     pub(super) fn rest(&self, placed: &[bool], until: usize) -> Problem<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
@@ -267,37 +269,37 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         }
     }
 
-    /// Whether the call must have a place.
+    /// Returns whether the call must be placed.
     pub(super) fn is_required(&self, id: usize) -> bool {
         self.required.contains(&id)
     }
 
-    /// The call of this id.
+    /// Returns the call with this index.
     pub(super) fn call(&self, id: usize) -> &'g Call<'h> {
         &self.ground.calls[id]
     }
 
-    /// Event after which a call may stand.
+    /// Returns the event after which a call may be placed.
     pub(super) fn sent(&self, id: usize) -> usize {
         self.ground.sent[id]
     }
 
-    /// Event before which it must stand.
+    /// Returns the event before which a call must be placed.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.ground.ended[id]
     }
 
-    /// Calls behind which a read of a member's own state must stand.
+    /// Returns the calls that must precede a serializable read.
     pub(super) fn behind(&self, id: usize) -> &'g [usize] {
         self.ground.behind.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// Place of a call among the revisions, where it is known.
+    /// Returns a call's position among the key-value revisions, if known.
     pub(super) fn at(&self, id: usize) -> Option<At> {
         self.ground.at[id]
     }
 
-    /// What is known of keys.
+    /// Returns the facts that the responses reveal about keys.
     pub(super) fn facts(&self) -> &'g Facts<'h> {
         &self.ground.facts
     }
@@ -307,7 +309,7 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         for id in &self.optional {
             let call = self.call(*id);
             if matches!(call.op, Op::Login { .. }) {
-                continue; // Each has a token of its own.
+                continue; // Logins are never interchangeable, because each issues its own token.
             }
             let likeness = (call.token, format!("{:?}", call.op));
             self.twin[*id] = last.insert(likeness, *id);
@@ -315,7 +317,7 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
     }
 }
 
-/// Whether an optional call could change anything for anybody.
+/// Returns whether a call of unknown outcome could affect any other call.
 fn can_matter(call: &Call<'_>) -> bool {
     match call.op {
         Op::Login { .. } => call.token_is_used,
@@ -323,9 +325,9 @@ fn can_matter(call: &Call<'_>) -> bool {
     }
 }
 
-/// Where an answer says that its call stands.
+/// Derives a call's position among the key-value revisions from its response.
 fn at(op: &Op, reply: &Reply) -> Option<At> {
-    // A login is in two places, and the model does not say from which its answer's header is.
+    // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
@@ -334,7 +336,7 @@ fn at(op: &Op, reply: &Reply) -> Option<At> {
     Some(At { revision, writes })
 }
 
-/// Whether a data call with this answer changed anything.
+/// Returns whether a key-value operation with this response changed any key.
 fn changed(op: &Op, reply: &Reply) -> bool {
     match op {
         Op::Put { .. } => true,

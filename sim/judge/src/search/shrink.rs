@@ -1,11 +1,12 @@
-//! Few calls that have no order already, out of many that have none.
+//! Minimises a set of calls that has no valid order.
 //!
-//! The answer of a call that is left out counts as lost: the call may have happened, at any time after it was sent, or not.
-//! That only makes it easier to find an order, so if there is none even then, the calls that are left contradict each
-//! other. Nothing else of the proof is taken over: what was concluded from an answer is lost with it.
+//! A call is removed by treating its outcome as unknown: it may have taken effect at any time after it was sent, or
+//! never. This only makes an order easier to find, so if there is still none, the remaining calls contradict each
+//! other. Nothing from the original proof is reused, because conclusions from a response are invalid once it is
+//! dropped.
 //!
-//! Calls are left out for as long as that can be shown. At last each one that is left is left out alone, in search of an
-//! order: if one is found every time, the set is minimal. There may be another, smaller set all the same.
+//! Calls are removed for as long as the rest provably has no order. Finally, each remaining call is removed on its own.
+//! If every such removal allows an order, the set is minimal, although a different, smaller set may exist.
 
 use super::calls::{Call, Told, with_answers_of};
 use super::order::{Found, Search};
@@ -17,61 +18,63 @@ use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
 
-/// How many looks that settle nothing use the budget up.
+/// Number of inconclusive trial searches that would use up the whole budget.
 const LOOKS: u64 = 20;
 
-/// Most steps of one look: what a few answers contradict shows soon, or is not worth the wait.
+/// Maximum number of steps of one trial search. A contradiction among a few responses is either found quickly or not
+/// worth the time.
 const LOOK_MAX: u64 = 300_000;
 
-/// How a set is known to have no order.
+/// Evidence that a set of calls has no valid order.
 #[derive(Clone, Debug)]
 pub(super) enum Why {
-    /// It shows without a search.
+    /// The responses contradict each other without a search.
     Contradiction(Contradiction),
-    /// A search found none.
+    /// A single search found no order.
     Search {
-        /// The longest beginning of an order.
+        /// The longest valid prefix of an order.
         deepest: Vec<usize>,
     },
-    /// It was proved with more means than one search has; how far an order can go is not known.
+    /// The proof needed more than a single search, so the longest valid prefix is unknown.
     Proved,
 }
 
-/// A set of calls that has no order.
+/// A minimised set of calls that has no valid order.
 #[derive(Debug)]
 pub(super) struct Shrunk {
-    /// The calls whose answers count.
+    /// The calls whose responses are kept.
     pub(super) set: BTreeSet<usize>,
-    /// Whether an order was found without each of them.
+    /// Whether a valid order was found after dropping the response of any single call.
     pub(super) is_minimal: bool,
-    /// Logins that gave the tokens of calls in the set. Their answers are not needed, but what would be wrong with a token
-    /// is only plain with the login that gave it.
+    /// Logins that issued the tokens of the calls in the set. The proof does not need their responses, but a reader
+    /// needs them to understand a wrong decision about a token.
     pub(super) logins: BTreeSet<usize>,
-    /// How it is known, with the answers of the logins as well.
+    /// Evidence that the set, together with the logins, has no order.
     pub(super) why: Why,
 }
 
-/// A set of calls on its way to becoming as small as it can be.
+/// State of the minimisation of a set of calls.
 pub(super) struct Shrinking<'c, 's, 'h> {
     calls: &'c [Call<'h>],
     rules: TokenRules,
     scope: Scope<'s, 'h>,
     budget: Budget,
-    /// Steps left for all searches that make the set smaller, and most of them for one.
+    /// Remaining steps for all trial searches. `most` is the limit for a single trial.
     left: u64,
     most: u64,
-    /// Why the last set that had no order has none.
+    /// Evidence for the last set that was shown to have no order.
     why: Why,
 }
 
-/// What a look at a set came to.
+/// Result of a trial search over a subset of the responses.
 enum Look {
     Order,
     Nothing(Why),
     OverBudget,
 }
 
-/// A user's part that has no order, where the whole has none: in a part that shows sooner, and of fewer calls.
+/// Searches for a slice that has no order, given that the whole history has none. A slice is faster to search and has
+/// fewer calls.
 pub(super) fn part_without_order<'h>(calls: &[Call<'h>], budget: Budget) -> Option<Proof<'h>> {
     let ground = Ground::new(calls, |_| true).ok()?;
     let look = Budget {
@@ -89,7 +92,7 @@ pub(super) fn part_without_order<'h>(calls: &[Call<'h>], budget: Budget) -> Opti
 }
 
 impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
-    /// Of calls for which it was proved that no order explains all answers.
+    /// Creates a minimiser for calls that `proof` has shown to have no valid order.
     pub(super) fn new(
         calls: &'c [Call<'h>],
         rules: TokenRules,
@@ -112,14 +115,14 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
     }
 
-    /// Makes the set as small as the budget allows.
+    /// Minimises the set as far as the budget allows.
     pub(super) fn run(mut self) -> Shrunk {
         let mut set = self.answered();
         let begins = [self.suspects(), set.clone()];
         let begin = begins.into_iter().find(|begin| self.contradicts(begin));
         (self.left, self.most) = (self.budget.steps, LOOK_MAX.min(self.budget.steps / LOOKS));
         let mut is_minimal = false;
-        // If the proof needs more than one search, every answer is held to be needed.
+        // If a single search cannot reproduce the proof, all responses are kept.
         if let Some(begin) = begin {
             set = self.shortest_beginning(begin);
             set = self.without_pieces(set);
@@ -128,7 +131,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
         let logins = set.iter().filter_map(|id| self.login_of(*id));
         let logins: BTreeSet<usize> = logins.filter(|login| !set.contains(login)).collect();
-        // Once more, for the beginning of an order.
+        // Search once more, to get the longest valid prefix for the explanation.
         self.left = self.budget.steps;
         self.contradicts(&set.union(&logins).copied().collect());
         Shrunk {
@@ -139,7 +142,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
     }
 
-    /// All calls whose answers say anything to a search.
+    /// Returns all calls whose responses constrain the search.
     fn answered(&self) -> BTreeSet<usize> {
         let says = |id: &usize| {
             let call = &self.calls[*id];
@@ -148,7 +151,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         (0..self.calls.len()).filter(says).collect()
     }
 
-    /// Those of them that the proof is likely to rest on.
+    /// Returns the answered calls on which the proof probably depends.
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
         let is_suspect = |id: &usize| match (&self.why, self.scope) {
@@ -165,7 +168,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         answered.into_iter().filter(is_suspect).collect()
     }
 
-    /// Leaves out ever smaller pieces, at last single calls, until none can be.
+    /// Removes ever smaller chunks, down to single calls, while the set still has no valid order.
     fn without_pieces(&mut self, mut set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut size = set.len().div_ceil(2);
         loop {
@@ -187,9 +190,10 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
     }
 
-    /// Leaves out each call alone, and says whether there was an order whenever it had to stay. What has an order, has one
-    /// with fewer answers as well, so one round is enough. A part may have none where the whole has none, and not the
-    /// other way round, so it is the whole that is looked at.
+    /// Tries to remove each call on its own. Also returns whether every remaining call was shown to be necessary.
+    ///
+    /// One round is enough, because a set that has an order still has one with fewer responses. The trials search the
+    /// whole history, because an order for a slice does not imply an order for the whole.
     fn without_each(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut is_minimal = true;
         for id in set.clone() {
@@ -209,7 +213,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         (set, is_minimal)
     }
 
-    /// The login that gave the token of a call, if the scope knows its user.
+    /// Returns the login that issued a call's token, if the scope covers the token's user.
     fn login_of(&self, id: usize) -> Option<usize> {
         let call = &self.calls[id];
         let knows = match self.scope {
@@ -221,7 +225,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         self.calls.iter().position(gave)
     }
 
-    /// The calls that ended up to the first event by which there is no order any more.
+    /// Returns the shortest prefix of the set, by return time, that has no valid order.
     fn shortest_beginning(&mut self, set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut ends: Vec<usize> = set.iter().map(|id| self.calls[*id].ended).collect();
         ends.sort_unstable();
@@ -245,7 +249,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
             .map_or_else(|| set.clone(), |_| begin(self, bad))
     }
 
-    /// Whether it can be shown that the set alone has no order.
+    /// Returns whether the responses in `set` alone provably have no valid order.
     fn contradicts(&mut self, set: &BTreeSet<usize>) -> bool {
         match self.look(set, self.scope) {
             Look::Nothing(why) => {
@@ -256,7 +260,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
     }
 
-    /// Whether an order of the set alone is found with the help of every user's part.
+    /// Returns whether the full solver, which also uses slices, finds an order for the responses in `set`.
     fn has_order(&mut self, set: &BTreeSet<usize>) -> bool {
         let budget = self.one_look();
         self.left = self.left.saturating_sub(budget.steps);
@@ -271,9 +275,9 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
         }
     }
 
-    /// Looks for an order of the set alone.
+    /// Searches for an order that explains the responses in `set`, treating all other outcomes as unknown.
     fn look(&mut self, set: &BTreeSet<usize>, scope: Scope<'s, 'h>) -> Look {
-        // Making ready for a search costs something, too.
+        // Charge for building the problem as well.
         self.left = self.left.saturating_sub(self.calls.len() as u64);
         let calls = with_answers_of(self.calls, set, self.rules);
         let ground = match Ground::new(&calls, |_| true) {
@@ -292,7 +296,7 @@ impl<'c, 's, 'h> Shrinking<'c, 's, 'h> {
     }
 }
 
-/// Whether the call may have written a value to the key.
+/// Returns whether the operation may put a value at the key `to`.
 fn may_put(op: &Op, to: &str) -> bool {
     match op {
         Op::Put { key, .. } => key == to,

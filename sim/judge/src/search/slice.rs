@@ -1,28 +1,32 @@
-//! What concerns one user, or one role: a part of the history that can be searched on its own, because what is left out
-//! could only make it harder to find an order. If the part has none, the whole has none.
+//! Slices of a history: the calls that concern one user or one role.
+//!
+//! A slice can be searched on its own, because the omitted calls could only add constraints. If a slice has no valid
+//! order, the whole history has none.
 
 use super::calls::{Call, Told};
 use crate::model::{Refusal, Span};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One user, with every role that anybody ever tried to give it; and one key that it has, or has not, rights to, or none.
+/// Selects the calls that concern one user or one role. A user's slice covers every role that any call tried to grant
+/// to the user, and at most one key.
 #[derive(Clone, Debug)]
 pub(super) struct Slice<'h> {
     pub(super) user: &'h str,
-    /// The key. Without one, only whether the user's tokens are good counts, and what it may do as an administrator.
+    /// Key for which the user's permissions are tracked. Without a key, the slice checks only the user's tokens and
+    /// admin calls.
     pub(super) key: Option<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Whether it is about its one role, with everything that is granted to it, and about nobody in particular.
+    /// Whether the slice covers a single role with all its permissions, and no user.
     is_role: bool,
 }
 
-/// The user of a slice that is about a role: nobody can be called that.
+/// Placeholder user of a role's slice. No real user can have this name.
 const NOBODY: &str = "\0";
 
 impl<'h> Slice<'h> {
-    /// The slices of a history: for every role; and for every user that a token names, and for nobody, one without a key
-    /// and one for every key that its calls name.
+    /// Returns all slices of a history. Each role gets one. Each caller, including the anonymous one, gets one without
+    /// a key and one for each key that it accesses.
     pub(super) fn all(calls: &[Call<'h>]) -> Vec<Slice<'h>> {
         let mut found: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
@@ -63,12 +67,12 @@ impl<'h> Slice<'h> {
         slices.collect()
     }
 
-    /// The roles that the user may ever have, in order.
+    /// Returns the roles that the slice covers, in sorted order.
     pub(super) fn roles(&self) -> impl Iterator<Item = &'h str> {
         self.roles.iter().copied()
     }
 
-    /// Whether carrying the call out can change what the slice knows.
+    /// Returns whether the operation can change the state that the slice tracks.
     pub(super) fn changes_with(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} | Op::AuthDisable {} => true,
@@ -91,7 +95,7 @@ impl<'h> Slice<'h> {
         }
     }
 
-    /// Whether a right to the range is a right to the slice's key.
+    /// Returns whether a permission for this range is relevant to the slice.
     fn is_reached(&self, key: &str, range_end: &str) -> bool {
         self.is_role
             || self
@@ -99,42 +103,42 @@ impl<'h> Slice<'h> {
                 .is_some_and(|own| Span::new(key, range_end).contains(own))
     }
 
-    /// Whether the slice knows all rights that the call needs.
+    /// Returns whether the slice tracks all permissions that the operation needs.
     pub(super) fn knows_rights(&self, op: &Op) -> bool {
         !op.is_data() || (self.key.is_some() && key_of(op) == self.key)
     }
 
-    /// Whether the call is a login of the slice's user.
+    /// Returns whether the operation is a login of the slice's user.
     pub(super) fn is_login(&self, op: &Op) -> bool {
         matches!(op, Op::Login { user, .. } if user == self.user)
     }
 
-    /// Whether the slice knows everything that the call's own conditions are about.
+    /// Returns whether the slice tracks all state on which the operation's preconditions depend.
     pub(super) fn knows_conditions(&self, op: &Op) -> bool {
         match op {
-            Op::AuthEnable {} => false, // They are root's.
+            Op::AuthEnable {} => false, // Its preconditions concern the root user.
             Op::AuthStatus {} | Op::UserList {} | Op::RoleList {} => true,
             Op::UserGet { user } => user == self.user,
-            // It lists what other keys are about, too.
+            // The response also lists permissions for other keys, which only a role's slice tracks.
             Op::RoleGet { role } => self.is_role && self.roles.contains(role.as_str()),
             op => self.changes_with(op),
         }
     }
 
-    /// Whether the slice knows who the caller is.
+    /// Returns whether the slice tracks the call's caller.
     pub(super) fn knows_caller(&self, call: &Call<'_>) -> bool {
         !self.is_role && (call.token.is_none() || call.user == self.user)
     }
 
-    /// Whether the call has any place in the slice. `happened`: although its answer is lost, it is known to have taken
-    /// effect.
+    /// Returns whether the call belongs to the slice. `happened` means that the call is known to have taken effect
+    /// although its outcome is unknown.
     pub(super) fn concerns(&self, call: &Call<'_>, happened: bool) -> bool {
         match call.told {
             Told::Nothing => false,
             Told::Unknown if happened && call.op.is_data() => {
                 self.knows_caller(call) && self.knows_rights(call.op)
             }
-            // Somebody may present its token all the same.
+            // A login of unknown outcome is included because another call may present its token.
             Told::Unknown => self.changes_with(call.op) || self.is_login(call.op),
             Told::Refused(Refusal::FutureRevision | Refusal::Compacted) => false,
             Told::Done(_) | Told::Refused(_) => match call.op {
@@ -149,7 +153,7 @@ impl<'h> Slice<'h> {
     }
 }
 
-/// The one key that the rights to a data call hang on.
+/// Returns the key of a key-value operation, if its permission check depends on exactly one key.
 fn key_of(op: &Op) -> Option<&str> {
     match op {
         Op::Put { key, .. } => Some(key),

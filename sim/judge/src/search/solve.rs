@@ -1,4 +1,5 @@
-//! Searches for an order of some calls: a glance at the whole, then every user's part, then the whole again and again.
+//! Search strategy: a short search of the whole history, then a search of each slice, then repeated searches of the
+//! whole.
 
 use super::calls::Call;
 use super::order::{Found, Search};
@@ -7,23 +8,24 @@ use super::slice::Slice;
 use super::state::Scope;
 use crate::linearizability::Budget;
 
-/// Steps of the first search, and of the shortest of those that follow.
+/// Step limit of the first full search.
 const FIRST: u64 = 2_000_000;
+/// Step limit of the shortest restart.
 const AGAIN: u64 = 500_000;
 
-/// Budget for a first look at the whole.
+/// Budget of the initial short search of the whole history.
 const GLANCE: Budget = Budget {
     steps: 20_000,
     states: 10_000,
 };
 
-/// Budget for a first look at each user's part: what has no order there mostly shows at once.
+/// Budget of the initial search of each slice. A slice without an order usually fails quickly.
 const PART: Budget = Budget {
     steps: 200_000,
     states: 100_000,
 };
 
-/// What a search for an order of some calls came to.
+/// Result of the solver: an order, a proof that there is none, or an exhausted budget.
 #[derive(Debug)]
 pub(super) enum Solved<'h> {
     Order(Vec<usize>),
@@ -31,18 +33,18 @@ pub(super) enum Solved<'h> {
     OverBudget { ordered: usize, required: usize },
 }
 
-/// How it is known that there is no order.
+/// Proof that a history has no valid order.
 #[derive(Clone, Debug)]
 pub(super) enum Proof<'h> {
-    /// Two answers, or one, contradict themselves.
+    /// One or two responses are contradictory even without a search.
     Contradiction(Contradiction),
-    /// What concerns one user has no order.
+    /// This slice has no valid order.
     Part(Slice<'h>),
-    /// The whole search found none.
+    /// An exhaustive search of the whole history found no order.
     Whole,
 }
 
-/// Searches for an order of the calls for which `is_kept` holds; the others may have happened or not.
+/// Searches for an order of the calls. The outcome of a call for which `is_kept` is false is treated as unknown.
 pub(super) fn solve<'h>(
     calls: &[Call<'h>],
     is_kept: impl Fn(usize) -> bool,
@@ -52,7 +54,7 @@ pub(super) fn solve<'h>(
         Ok(ground) => ground,
         Err(contradiction) => return Solved::Nothing(Proof::Contradiction(contradiction)),
     };
-    // Most histories need no more than this.
+    // The short search decides most histories.
     let whole = Problem::new(&ground, Scope::Whole);
     match Search::new(&whole, &[], GLANCE).run() {
         Found::Order(order) => Solved::Order(order),
@@ -61,7 +63,7 @@ pub(super) fn solve<'h>(
     }
 }
 
-/// The same with the help of every user's part.
+/// Searches for an order, using slices to find contradictions, infer required calls and prune the search.
 pub(super) fn solve_by_parts<'h>(
     calls: &[Call<'h>],
     mut ground: Ground<'_, 'h>,
@@ -84,8 +86,10 @@ pub(super) fn solve_by_parts<'h>(
     search_varied(&whole, &parts, budget)
 }
 
-/// Searches again and again, each time with the alternatives in another order. One search can be lost behind an early
-/// choice for longer than many take that choose otherwise; and what any of them proves is proved.
+/// Searches with restarts, each of which tries the candidates in a different order.
+///
+/// One bad early choice can cost a single search more than many restarts cost together. The result of any restart that
+/// finishes is conclusive.
 fn search_varied<'h>(
     whole: &Problem<'_, '_, 'h>,
     parts: &[Problem<'_, '_, 'h>],
@@ -95,7 +99,7 @@ fn search_varied<'h>(
     for attempt in 0_u64.. {
         let steps = match attempt {
             0 => FIRST,
-            // Mostly short ones, and of twice the length half as many (Luby's sequence but for order).
+            // Most restarts are short, and those of twice the length are half as frequent (a reordered Luby sequence).
             _ => AGAIN << attempt.trailing_zeros(),
         };
         let steps = steps.min(left);

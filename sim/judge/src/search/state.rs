@@ -1,5 +1,5 @@
-//! The state that a search carries along, and what each call may do in it: the model, with every token bound to the epoch
-//! of the place that its login was given.
+//! The state of a search and its transitions. It consists of the model and the issued tokens, each bound to its user's
+//! epoch at the position of its login.
 
 use super::calls::{Call, Told};
 use super::slice::Slice;
@@ -9,12 +9,12 @@ use crate::sameness::is_same;
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// What is searched: the whole history, or one user's part of it.
+/// Extent of a search: the whole history or one slice.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Scope<'s, 'h> {
-    /// Every answer counts, to the last revision.
+    /// Every response is checked in full, including its revisions.
     Whole,
-    /// Only decisions that concern the user count.
+    /// Only the decisions that concern the slice are checked.
     Part(&'s Slice<'h>),
 }
 
@@ -27,7 +27,7 @@ impl Scope<'_, '_> {
     }
 }
 
-/// A token, as its login's place made it.
+/// The user, epoch and auth revision of a token at the position of its login.
 #[derive(Clone, Debug)]
 struct Bound {
     user: Arc<str>,
@@ -35,30 +35,30 @@ struct Bound {
     auth_revision: u64,
 }
 
-/// State after some calls.
+/// State of the cluster after a prefix of an order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct State {
     pub(super) model: Model,
     tokens: OrdMap<u64, Bound>,
 }
 
-/// What comes of putting a call next.
+/// Result of placing a call next in the order.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
     reason = "it lives for a moment, and a box would cost an allocation for each of millions of steps"
 )]
 pub(super) enum Step {
-    /// It cannot have been answered like that here.
+    /// The call cannot have produced its response in this state.
     Wrong,
-    /// It can, and changes nothing.
+    /// The call is valid and leaves the state unchanged.
     Same,
-    /// It can, and leaves this state.
+    /// The call is valid and leads to this state.
     New(State),
 }
 
 impl State {
-    /// A number that two states share if the same calls of the scope are right in both, now and later.
+    /// Returns a hash of the state. States with the same hash accept the same sequences of calls within the scope.
     pub(super) fn fingerprint(&self, scope: Scope<'_, '_>) -> u128 {
         match scope {
             Scope::Whole => {
@@ -69,8 +69,8 @@ impl State {
         }
     }
 
-    /// Which tokens are alive, and what else their answers may tell. From which epoch each is makes no difference, because
-    /// an epoch never comes back.
+    /// Hashes which tokens are valid, and whether auth has been disabled since each was issued. The epoch numbers do
+    /// not matter, because an epoch never recurs.
     fn fingerprint_of_tokens(&self) -> u128 {
         let accounts = self.model.accounts();
         let mut blend = Blend::of("tokens");
@@ -83,8 +83,8 @@ impl State {
         blend.finish()
     }
 
-    /// A part never looks at auth revisions as such, only at which tokens are alive: so states that differ in the number
-    /// of changes alone are one.
+    /// Hashes the state that a slice tracks. A slice depends on which tokens are valid but not on the auth revision
+    /// itself, so states that differ only in the number of changes hash alike.
     fn fingerprint_of(&self, slice: &Slice<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut blend = Blend::of("part");
@@ -119,12 +119,12 @@ impl State {
         blend.finish()
     }
 
-    /// Puts the call next. Of a call that may have happened or not, no answer counts.
+    /// Places an optional call next, ignoring any response that it has.
     pub(super) fn step_unknown(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
         self.carry_out(call, None, scope)
     }
 
-    /// Puts the call next.
+    /// Places a call next, and checks its response against this state.
     pub(super) fn step(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
         match call.told {
             Told::Nothing => Step::Same,
@@ -140,7 +140,7 @@ impl State {
         }
     }
 
-    /// Whether the refusal is right here.
+    /// Returns whether `refusal` is a correct response to the call in this state.
     fn explains(&self, call: &Call<'_>, refusal: Refusal, scope: Scope<'_, '_>) -> bool {
         let accounts = self.model.accounts();
         if let Op::Login { user, password } = call.op {
@@ -161,20 +161,22 @@ impl State {
             {
                 true
             }
-            // A token that died stays dead, and one that was never given was never good.
+            // An invalid token never becomes valid, and a token that was never issued is invalid.
             Refusal::InvalidToken => {
                 call.token.is_some() && (call.may_have_died || !self.is_alive(call))
             }
-            // Whether a simple token is good is the cluster's to know, so its age is nobody's excuse.
+            // The cluster tracks the validity of simple tokens itself, so an old auth revision is never a correct
+            // reason.
             Refusal::OldRevision => false,
-            // A token is ignored where auth is off, and the member may have been there still.
+            // A member ignores the token while auth is disabled, and it may have handled the call in such an earlier
+            // state.
             Refusal::UserEmpty if call.token.is_some() => {
                 let was_off_since =
                     bound.is_none_or(|bound| accounts.epoch_floor() > bound.auth_revision);
                 accounts.is_enabled() && was_off_since
             }
             Refusal::UserEmpty | Refusal::PermissionDenied => match self.admit(call, scope) {
-                // Where the scope does not know the rights, they may have been missing.
+                // If the scope does not track the permissions, they may have been missing.
                 Ok(()) => {
                     refusal == Refusal::PermissionDenied
                         && !scope.knows_rights(call.op)
@@ -182,7 +184,7 @@ impl State {
                 }
                 Err(found) => found == refusal,
             },
-            // A condition of the call itself: whoever is told of it was allowed to ask.
+            // The call failed one of its own preconditions, which implies that the caller was authorised.
             refusal => {
                 let may_ask = !knows_caller || self.admit(call, scope).is_ok();
                 may_ask
@@ -193,7 +195,8 @@ impl State {
         }
     }
 
-    /// Whether the call can be done here, if its caller may ask; `None` where the scope cannot know.
+    /// Checks the call's own preconditions, assuming that the caller is authorised. Returns `None` if the scope does
+    /// not track them.
     fn conditions(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Option<Result<(), Refusal>> {
         match scope {
             Scope::Whole => Some(self.model.check(call.op)),
@@ -204,7 +207,7 @@ impl State {
         }
     }
 
-    /// The right decision here, as far as the scope knows.
+    /// Returns the correct decision for the call in this state, as far as the scope can tell.
     pub(super) fn verdict(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
             return if !self.model.accounts().is_enabled() {
@@ -222,7 +225,7 @@ impl State {
         self.conditions(call, scope).unwrap_or(Ok(()))
     }
 
-    /// Whether the call is allowed here and can be done, as far as the scope knows.
+    /// Returns whether the call is authorised and its preconditions hold, as far as the scope can tell.
     fn accepts(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> bool {
         let may_ask = match scope {
             Scope::Part(slice) if !slice.knows_caller(call) => true,
@@ -234,7 +237,7 @@ impl State {
                 .is_none_or(|found| found.is_ok())
     }
 
-    /// Whether the caller may ask at all, as far as the scope knows.
+    /// Checks the caller's token and permissions, as far as the scope can tell.
     fn admit(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
         if !accounts.is_enabled() || matches!(call.op, Op::AuthStatus {}) {
@@ -253,7 +256,7 @@ impl State {
         }
     }
 
-    /// Whether the call's token belongs to its user's epoch.
+    /// Returns whether the call's token was issued in its user's current epoch.
     fn is_alive(&self, call: &Call<'_>) -> bool {
         let bound = call.token.and_then(|login| self.tokens.get(&login));
         bound.is_some_and(|bound| self.model.accounts().epoch(call.user) == Some(bound.epoch))
@@ -263,7 +266,7 @@ impl State {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
-        // Cheap, and in a long history nearly always the answer.
+        // This check is cheap, and rejects nearly all candidates in a long history.
         let revision = self.model.kv_revision();
         if let (Scope::Whole, Some(told)) = (scope, told)
             && (told.revision != 0 || call.op.is_data())

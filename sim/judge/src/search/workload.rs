@@ -1,6 +1,7 @@
-//! Random histories of a make-believe cluster that is right: each call takes effect at one moment between its sending and
-//! its end, as the rules say, or its answer is lost. They hold what clients see and nothing else. Tests and measurements
-//! of the search share them.
+//! Generates random histories of a correct fake cluster, for the tests and benchmarks of the search.
+//!
+//! Each call takes effect according to the model at one point between its request and its response, unless the response
+//! is lost. The histories contain only client observations.
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::{make, make_with_order};
@@ -15,31 +16,32 @@ use crate::record::{
 use crate::text::Text;
 use std::collections::BTreeMap;
 
-/// What to make.
+/// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
-    /// Clients that call at the same time; the first is an administrator, and so is every fourth.
+    /// Number of concurrent clients. Every fourth client, starting with the first, is an administrator.
     pub clients: u64,
-    /// Calls in all, without those that set the cluster up.
+    /// Total number of calls, excluding the setup.
     pub calls: u64,
-    /// How many answers of a hundred get lost.
+    /// Percentage of responses that are lost.
     pub unknown_percent: u64,
-    /// Whether the cluster is wrong once: in its second half it carries out a put that it should have refused.
+    /// Whether to include one violation: a put in the second half of the history that succeeds but should have been
+    /// rejected.
     pub wrong: bool,
 }
 
-/// The next thing to happen to a call.
+/// A scheduled step of the generator.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
     /// The client sends its next call.
     Send,
-    /// The call takes effect.
+    /// The call with this number takes effect.
     Decide(u64),
-    /// The client is told.
+    /// The call with this number returns to its client.
     End(u64),
 }
 
-/// A call between its sending and its end.
+/// A call that has been sent and is not finished yet.
 struct Open {
     client: usize,
     token: Option<u64>,
@@ -65,7 +67,7 @@ const KEYS: [&str; 8] = [
 struct Making {
     random: Random,
     model: Model,
-    /// Entries so far.
+    /// Number of log entries so far.
     index: u64,
     now_us: u64,
     queue: BTreeMap<(u64, u64), (Stage, usize)>,
@@ -79,13 +81,13 @@ struct Making {
     size: Size,
 }
 
-/// Makes the history of a seed.
+/// Generates the history for a seed.
 pub fn generate(seed: u64, size: Size) -> History {
     generate_with_order(seed, size).0
 }
 
-/// Makes the history of a seed; and says in which order the calls were decided: all that were answered, and of
-/// the others those that took effect.
+/// Generates the history for a seed, and also returns the order in which the calls were decided. The order contains all
+/// answered calls, and the lost calls that took effect.
 pub fn generate_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
     let mut making = Making {
         random: Random(seed),
@@ -165,7 +167,7 @@ impl Making {
                     let is_lost = self.random.chance(self.size.unknown_percent);
                     let call = self.send(client, token, op, is_lost);
                     let first = self.travel();
-                    // A lost call takes effect before its client gives up, or after, or never.
+                    // A lost call takes effect before its client times out, afterwards, or never.
                     if !is_lost || self.random.chance(70) {
                         let late = if is_lost && self.random.chance(30) {
                             20
@@ -186,7 +188,7 @@ impl Making {
         }
     }
 
-    /// How long one way takes: mostly a millisecond or two, sometimes much longer.
+    /// Returns a random one-way latency in microseconds: usually up to about 2 ms, sometimes much longer.
     fn travel(&mut self) -> u64 {
         let most = if self.random.chance(10) {
             20_000
@@ -214,7 +216,7 @@ impl Making {
 
     fn send(&mut self, client: usize, token: Option<u64>, op: Op, is_lost: bool) -> u64 {
         self.calls += 1;
-        let call = self.events.len() as u64 + 1; // Unique, whatever the phase.
+        let call = self.events.len() as u64 + 1; // Unique across the setup and the workload.
         let member = 1 + self.random.below(3);
         self.push(What::Invoke {
             call,
@@ -236,7 +238,7 @@ impl Making {
         call
     }
 
-    /// The moment at which the call is decided, and takes effect if it is accepted.
+    /// Decides a call against the model, and applies it if it is accepted.
     fn decide(&mut self, call: u64) {
         let Some(mut open) = self.open.remove(&call) else {
             return;
@@ -318,7 +320,7 @@ impl Making {
         };
         match token {
             None if user != "root" && self.random.chance(30) => {
-                // Somebody has changed the password; there are only three.
+                // The password may have been changed, so guess one of the three possible values.
                 let password = self.random.pick(&["p", "q", "s"]).to_owned();
                 self.clients[client].password.clone_from(&password);
                 let (user, password) = (user.into(), password.into());

@@ -1,4 +1,4 @@
-//! One client: sends a call, lets the cluster take it a step further at each turn, and ends it.
+//! A client of the fake cluster. It sends one call at a time and advances it by one step on each turn.
 
 use super::cluster::Cluster;
 use super::record::{MEMBERS, Record};
@@ -8,19 +8,19 @@ use crate::random::Random;
 use crate::record::{Op, Outcome, Reply, What};
 use crate::text::Text;
 
-/// How many answers get lost.
+/// Number of responses per thousand that are lost.
 const LOST_OF_1000: u64 = 5;
 
 pub(super) struct Client {
     name: Text,
-    /// The user as which it logs in.
+    /// User as which the client logs in.
     pub(super) user: Text,
-    /// Its token.
+    /// Number of the login whose token the client holds.
     pub(super) token: Option<u64>,
     stage: Stage,
 }
 
-/// A call on its way.
+/// A call that has been sent and has not returned.
 struct Sent {
     call: u64,
     member: u64,
@@ -28,17 +28,18 @@ struct Sent {
     op: Op,
 }
 
-/// How far the client's call is.
+/// Progress of a client's current call.
 enum Stage {
     Idle,
     Sent(Sent),
-    /// A write whose token was looked up under an auth revision, or a login whose password was right in an epoch.
+    /// The call has been proposed. `stamp` is the auth revision at which a write's token was looked up, or the epoch in
+    /// which a login's password was verified.
     Proposed {
         sent: Sent,
         request_id: u64,
         stamp: u64,
     },
-    /// In the log at an index, but not yet applied by the member that took it.
+    /// The call is in the log at `index`, but the member that received it may not have applied it yet.
     Committed {
         sent: Sent,
         index: u64,
@@ -60,7 +61,7 @@ impl Client {
         !matches!(self.stage, Stage::Idle)
     }
 
-    /// Sends a call.
+    /// Sends a call to a random member.
     pub(super) fn send(
         &mut self,
         op: Op,
@@ -85,7 +86,7 @@ impl Client {
         });
     }
 
-    /// Takes the next step.
+    /// Advances the current call by one step, or sends a new call if the client is idle.
     pub(super) fn advance(&mut self, cluster: &mut Cluster, record: &mut Record, rng: &mut Random) {
         match std::mem::replace(&mut self.stage, Stage::Idle) {
             Stage::Idle => {
@@ -113,7 +114,7 @@ impl Client {
         }
     }
 
-    /// The member takes the call: it answers a read, and proposes what writes.
+    /// Handles a call on its member, which answers a read or proposes a write.
     fn take(&mut self, sent: Sent, cluster: &mut Cluster, record: &mut Record) {
         let accounts = cluster.model.accounts();
         let (stamp, refusal) = match &sent.op {
@@ -129,7 +130,7 @@ impl Client {
                 (accounts.revision(), refusal)
             }
         };
-        // The barrier in front of either look-up.
+        // The member waits for a ReadIndex before it looks up a password or a token.
         cluster.catch_up(sent.member, cluster.index, record);
         if let Some(refusal) = refusal {
             self.serve(&sent, cluster, record);
@@ -166,7 +167,7 @@ impl Client {
         let answer = match &sent.op {
             Op::Login { user, password } => {
                 if !cluster.commit_login(request_id, sent.call, (user, password), stamp) {
-                    self.stage = Stage::Sent(sent); // It starts over.
+                    self.stage = Stage::Sent(sent); // The login is retried.
                     return;
                 }
                 Ok(Reply::default())

@@ -1,4 +1,4 @@
-//! The make-believe cluster: one log, the state after its last entry, and how far each member has applied it.
+//! The fake cluster: a single log, the state after its last entry, and each member's applied index.
 
 use super::record::{MEMBERS, Record};
 use crate::model::{Caller, Model, Refusal};
@@ -6,13 +6,13 @@ use crate::random::Random;
 use crate::record::{Applied, Op, Reply, What};
 use std::collections::VecDeque;
 
-/// Most entries that a member lags behind.
+/// Maximum number of entries by which a member lags.
 const LAG_MAX: u64 = 40;
 
 pub(super) struct Cluster {
     /// State after the last entry.
     pub(super) model: Model,
-    /// The newest entries: those that some member may not have applied.
+    /// Suffix of the log that some member may not have applied yet.
     log: VecDeque<Applied>,
     /// Index of the last entry.
     pub(super) index: u64,
@@ -24,14 +24,14 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Three empty members, and the leader's empty entry.
+    /// Starts three empty members and appends the leader's empty entry.
     pub(super) fn start(record: &mut Record, rng: &mut Random) -> Cluster {
         let mut cluster = Cluster {
             model: Model::new(),
             log: VecDeque::new(),
             index: 0,
             applied: vec![0; usize::try_from(MEMBERS).expect("a few")],
-            // As the server does it: from a nonce of the boot on.
+            // As in the server, request ids start at a random number chosen at boot.
             request_ids: (0..MEMBERS).map(|_| rng.draw() >> 1).collect(),
             digest: 0,
         };
@@ -47,7 +47,7 @@ impl Cluster {
         cluster
     }
 
-    /// The members' states at the end.
+    /// Lets all members catch up, and records their final states.
     pub(super) fn stop(mut self, record: &mut Record) {
         record.push(What::Healed);
         for member in 1..=MEMBERS {
@@ -62,7 +62,7 @@ impl Cluster {
         }
     }
 
-    /// A request id for a call that this member proposes.
+    /// Records that `member` proposes a call, and returns the new request id.
     pub(super) fn propose(&mut self, member: u64, call: u64, record: &mut Record) -> u64 {
         let last = &mut self.request_ids[place(member)];
         *last += 1;
@@ -75,7 +75,7 @@ impl Cluster {
         request_id
     }
 
-    /// Decides a proposal as the next entry of the log. The token was looked up under auth revision `stamp`.
+    /// Decides a proposal and appends it to the log. `stamp` is the auth revision at which the token was looked up.
     pub(super) fn commit(
         &mut self,
         request_id: u64,
@@ -95,7 +95,8 @@ impl Cluster {
         answer
     }
 
-    /// Makes the token of a login whose password was right in `epoch`; gives whether that epoch has lasted.
+    /// Commits a login whose password was verified in `epoch`. Issues the token and returns true if auth is still
+    /// enabled and the epoch is unchanged.
     pub(super) fn commit_login(
         &mut self,
         request_id: u64,
@@ -137,7 +138,7 @@ impl Cluster {
         });
     }
 
-    /// Lets a member apply what it has not applied, up to `index`.
+    /// Makes a member apply all entries up to `index`.
     pub(super) fn catch_up(&mut self, member: u64, index: u64, record: &mut Record) {
         let first = self.index + 1 - self.log.len() as u64;
         let applied = &mut self.applied[place(member)];
@@ -151,7 +152,8 @@ impl Cluster {
         }
     }
 
-    /// Lets some member apply what it has not applied, and each that lags far behind.
+    /// Occasionally lets a random member catch up, limits every member's lag to `LAG_MAX`, and drops the entries that
+    /// all have applied.
     pub(super) fn drift(&mut self, record: &mut Record, rng: &mut Random) {
         if rng.chance(20) {
             self.catch_up(rng.between(1, MEMBERS), self.index, record);
@@ -171,12 +173,12 @@ impl Cluster {
     }
 }
 
-/// A member's place in lists of members.
+/// Converts a member's number to an index into per-member vectors.
 fn place(member: u64) -> usize {
     usize::try_from(member - 1).expect("members are few")
 }
 
-/// The operation's tag, as it stands in the file format.
+/// Returns the operation's tag in the history file format.
 fn kind(op: &Op) -> &'static str {
     match op {
         Op::Put { .. } => "put",

@@ -1,9 +1,10 @@
-//! Right histories of any size, made without a server: a make-believe cluster of three members that decides as the
-//! model does, and clients whose calls overlap. They show how many calls the judge can take, and that it objects to
-//! none of them.
+//! Generates correct histories of any size without a server. A fake three-member cluster decides the calls of
+//! concurrent clients according to the model. The histories measure the checker's capacity and test it for false
+//! positives.
 //!
-//! Most calls touch keys, some are denied, a few log in, and about one in a hundred changes users, roles or rights.
-//! Members lag behind each other by a few entries, tokens die with their user's password, and some answers are lost.
+//! Most calls access keys, some are denied, a few log in, and about one in a hundred changes users, roles or
+//! permissions. Members lag each other by a few entries, a password change invalidates the user's tokens, and some
+//! responses are lost.
 
 mod client;
 mod cluster;
@@ -21,7 +22,7 @@ use cluster::Cluster;
 use record::{MEMBERS, Record};
 use workload::CLIENTS;
 
-/// A right history of `calls` calls at least (the last ones come to their end), the same for the same seed.
+/// Generates a correct history of at least `calls` calls, all of which return. The same seed gives the same history.
 pub fn generate(calls: u64, seed: u64) -> History {
     let mut record = Record::default();
     let mut rng = Random(seed);
@@ -90,7 +91,7 @@ mod tests {
         let right = generate(20_000, 2);
         for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
             let mut history = right.clone();
-            // The last entry of this decision that was told to its client.
+            // Flip the last put that has this decision.
             let is_one = |event: &Event| {
                 matches!(&event.what, What::Applied(applied)
                 if applied.kind == "put" && applied.decision == from)

@@ -1,21 +1,21 @@
-//! What is written down of the make-believe cluster.
+//! Records the events of the fake cluster.
 
 use crate::random::Random;
 use crate::record::{Event, What};
 
-/// Members of the make-believe cluster.
+/// Number of members in the fake cluster.
 pub(super) const MEMBERS: u64 = 3;
 
-/// Most microseconds between two events: a million calls take less virtual time than a token lives.
+/// Maximum time between two events, in microseconds. It keeps a million calls within the lifetime of a token.
 const PAUSE_US: u64 = 40;
 
-/// The history in the making.
+/// Collects the events of a synthetic history and keeps its virtual time.
 #[derive(Default)]
 pub(super) struct Record {
     pub(super) events: Vec<Event>,
-    /// Virtual time, microseconds.
+    /// Current virtual time, in microseconds.
     now_us: u64,
-    /// Calls so far.
+    /// Number of calls sent so far.
     pub(super) calls: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What the clients ask: users with a role each, every role with a part of the keys.
+//! Workload of the fake clients. Each user has one role, and each role has access to one part of the key space.
 
 use super::cluster::Cluster;
 use super::record::Record;
@@ -6,16 +6,16 @@ use crate::random::Random;
 use crate::record::{Compare, Grant, GrantKind, Op, Operand};
 use crate::text::Text;
 
-/// Clients with a call each.
+/// Number of concurrent clients.
 pub(super) const CLIENTS: u64 = 64;
 
-/// Roles, and parts of the key space.
+/// Number of roles, and of parts of the key space.
 const PARTS: u64 = 16;
 
-/// Keys in a part.
+/// Number of keys in each part.
 const KEYS: u64 = 32;
 
-/// The user of a client; the first client is root's.
+/// Returns the user name of a client. Client 0 is root.
 pub(super) fn user(client: u64) -> Text {
     if client == 0 {
         return "root".into();
@@ -31,7 +31,7 @@ fn key(part: u64, number: u64) -> Text {
     format!("/p{part:02}/k{number:02}").into()
 }
 
-/// The role's own part of the keys.
+/// Returns the permission for one part of the key space.
 fn grant(part: u64) -> Grant {
     Grant {
         kind: GrantKind::Readwrite,
@@ -40,12 +40,12 @@ fn grant(part: u64) -> Grant {
     }
 }
 
-/// A password that nobody had before.
+/// Returns a password that has not been used before.
 fn password(record: &Record) -> Text {
     format!("p{}", record.calls).into()
 }
 
-/// What root asks first: users and roles, auth on, and a login.
+/// Returns root's setup calls, which create the users and roles, enable auth and log in.
 pub(super) fn set_up() -> Vec<Op> {
     let mut ops = Vec::new();
     for part in 0..PARTS {
@@ -82,7 +82,7 @@ fn log_in(user: &Text, password: &str) -> Op {
     }
 }
 
-/// What a client asks next, who logs in as `user` and has this token, and with which token it asks.
+/// Returns the next operation of a client with this user and token, and the token to send with it.
 pub(super) fn next(
     user: &Text,
     token: Option<u64>,
@@ -96,7 +96,7 @@ pub(super) fn next(
         let password = if rng.chance(10) { "wrong" } else { right };
         return (log_in(user, password), None);
     }
-    // Root alone may change accounts, and has one call at a time as everybody has.
+    // Only root may change users and roles. Like every client, it has one call in progress at a time.
     if user == "root" && rng.chance(60) {
         return (change(record, rng), token);
     }
@@ -104,7 +104,7 @@ pub(super) fn next(
     (data(record, rng, part), token)
 }
 
-/// The part of the keys that a call goes to: mostly one that the user's first role has.
+/// Chooses the part of the key space for a call: usually the part of the user's initial role.
 fn part(user: &Text, rng: &mut Random) -> u64 {
     let number = user.trim_start_matches('u').parse::<u64>();
     match number {
@@ -113,7 +113,7 @@ fn part(user: &Text, rng: &mut Random) -> u64 {
     }
 }
 
-/// A change of accounts. What one takes, another one gives back, so that most calls stay allowed.
+/// Returns a random admin call. Grants outnumber revocations, so that most calls stay allowed.
 fn change(record: &Record, rng: &mut Random) -> Op {
     let number = rng.between(1, CLIENTS - 1);
     let part = number % PARTS;
@@ -195,7 +195,7 @@ fn get(key: Text, range_end: &str, serializable: bool) -> Op {
     }
 }
 
-/// Whether the call is answered without an entry.
+/// Returns whether the operation is served without a log entry.
 pub(super) fn is_read(op: &Op) -> bool {
     matches!(
         op,

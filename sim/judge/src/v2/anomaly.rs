@@ -1,5 +1,5 @@
-//! What goes wrong where each member decides by its own copy of users and roles, as in etcd. An answer that cannot be right is given the
-//! name of what would explain it.
+//! Anomalies that occur when each member decides on its own copy of users and roles, as etcd does. They are used to
+//! name the cause of a wrong response.
 
 use super::auth::Auth;
 use super::call::{Answer, Call};
@@ -7,7 +7,8 @@ use super::state::State;
 use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
-/// In the order in which they are doubted: what needs more to happen comes first.
+/// A known cause of wrong v2 responses. The diagnosis tries to rule them out in this order, starting with those that
+/// need the most to happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Anomaly {
     LostChange,
@@ -34,7 +35,7 @@ impl Anomaly {
         Anomaly::StaleGrant,
     ];
 
-    /// What it is, in words.
+    /// Returns the description of the anomaly for a verdict.
     pub(super) fn says(self) -> &'static str {
         match self {
             Anomaly::LostChange => {
@@ -58,12 +59,13 @@ impl Anomaly {
     }
 }
 
-/// What is taken for right although it is not.
+/// Anomalies that the model accepts although they are violations.
 #[derive(Default)]
 pub(super) struct Forgiven(pub(super) BTreeSet<Anomaly>);
 
 impl Forgiven {
-    /// The state after a call whose answer is not `right`, if something that is forgiven explains it.
+    /// Returns the state after a call whose response differs from the correct one, `right`, if a tolerated anomaly
+    /// explains it.
     pub(super) fn excused(
         &self,
         state: &State,
@@ -99,7 +101,7 @@ impl Forgiven {
                 return Some(state.clone());
             }
         }
-        // Whether a change makes sense depends on what others have undone.
+        // A lost change can alter whether a later change is valid.
         let is_lost = self.0.contains(&Anomaly::LostChange)
             && state.past.doubted(&state.auth, true).is_some();
         match answer {
@@ -109,7 +111,7 @@ impl Forgiven {
         }
     }
 
-    /// What is forgiven and lets a member permit the call, or deny it.
+    /// Returns a tolerated anomaly that would make a member permit the call (if `permits` is true) or deny it.
     fn cause(&self, state: &State, call: &Call, permits: bool) -> Option<Anomaly> {
         let seen = call.seen.as_ref()?;
         let believed: Vec<&Auth> = state.past.believed(seen).collect();
@@ -138,7 +140,7 @@ impl Forgiven {
     }
 }
 
-/// What has changed for this call since it was as in `before`.
+/// Returns the anomaly that occurs if the call is decided on the state `before` instead of `now`.
 fn between(before: &Auth, now: &Auth, call: &Call) -> Anomaly {
     let password = |auth: &Auth| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
@@ -155,7 +157,8 @@ fn between(before: &Auth, now: &Auth, call: &Call) -> Anomaly {
     }
 }
 
-/// The state after a call that was permitted, whether or not it should have been. A member that is behind also tells older values.
+/// Returns the state after a call that was permitted, correctly or not, or `None` if its response is impossible. A
+/// stale member (`is_behind`) may also return older values.
 fn carried_out(
     state: &State,
     call: &Call,

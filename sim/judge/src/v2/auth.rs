@@ -1,25 +1,25 @@
-//! Users and roles of the v2 API, as its documentation has them.
+//! Model of the users and roles of the v2 API, according to its documentation.
 
 use super::call::Call;
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Patterns of keys.
+/// A v2 role: the key patterns that it may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Role {
     pub(super) read: BTreeSet<Text>,
     pub(super) write: BTreeSet<Text>,
 }
 
-/// A password and names of roles.
+/// A v2 user: a password and the names of the user's roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct User {
     pub(super) password: Text,
     pub(super) roles: BTreeSet<Text>,
 }
 
-/// Who may do what, between two calls.
+/// Auth state of the v2 API: the enabled flag, users and roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Auth {
     pub(super) enabled: bool,
@@ -27,18 +27,18 @@ pub(super) struct Auth {
     pub(super) roles: BTreeMap<Text, Role>,
 }
 
-/// What somebody may do.
+/// Access level of a v2 caller.
 pub(super) enum Standing {
-    /// Everything.
+    /// Full access.
     Admin,
-    /// What these roles allow.
+    /// The access that these roles grant.
     Roles(BTreeSet<Text>),
-    /// Nothing: it is not who it says.
+    /// No access, because the user is unknown or the password is wrong.
     Nobody,
 }
 
 impl Auth {
-    /// What whoever makes this call may do. Without a name it is a guest.
+    /// Returns the access level of the call's user. A caller without a user name is a guest.
     pub(super) fn standing(&self, call: &Call) -> Standing {
         if !self.enabled {
             return Standing::Admin;
@@ -58,7 +58,7 @@ impl Auth {
         }
     }
 
-    /// Whether that is enough for what is asked.
+    /// Returns whether an access level is sufficient for a request.
     pub(super) fn allows(&self, standing: &Standing, ask: &V2Ask) -> bool {
         let names = match standing {
             Standing::Admin => return true,
@@ -78,14 +78,14 @@ impl Auth {
         })
     }
 
-    /// Whether whoever makes this call may do so.
+    /// Returns whether the call's user is authorised to make it.
     pub(super) fn permits(&self, call: &Call) -> bool {
         self.allows(&self.standing(call), &call.ask)
     }
 }
 
 impl Auth {
-    /// Makes or changes a user; `None` if that makes no sense.
+    /// Creates, changes or deletes a user. Returns `None` if the request is invalid in this state.
     pub(super) fn change_user(&mut self, ask: &V2Ask) -> Option<()> {
         match ask {
             V2Ask::User {
@@ -116,7 +116,7 @@ impl Auth {
         }
     }
 
-    /// The same with a role.
+    /// Creates, changes or deletes a role. Returns `None` if the request is invalid in this state.
     pub(super) fn change_role(&mut self, ask: &V2Ask) -> Option<()> {
         match ask {
             V2Ask::Role { role, read, write } => {

@@ -1,39 +1,39 @@
-//! What clients ask, and what they are told.
+//! Calls and responses of the v2 model.
 
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::BTreeSet;
 
-/// A request with who makes it.
+/// A v2 request with its credentials.
 #[derive(PartialEq)]
 pub(super) struct Call {
     pub(super) user: Text,
     pub(super) password: Text,
     pub(super) ask: V2Ask,
-    /// What counts only where something is forgiven.
+    /// Auth changes that completed before the call. Set only when anomalies are tolerated.
     pub(super) seen: Option<Seen>,
 }
 
-/// What must have been known when a call began.
+/// The changes of users and roles that had completed when a call was sent.
 #[derive(PartialEq)]
 pub(super) struct Seen {
-    /// The call's number.
+    /// Number of the call.
     pub(super) call: u64,
-    /// The changes of users and roles that had been answered by the member that is asked: it knows of them.
+    /// Changes that the call's member had answered itself, and therefore must have applied.
     pub(super) here: BTreeSet<u64>,
-    /// Those that had been answered anywhere.
+    /// Changes that any member had answered.
     pub(super) anywhere: BTreeSet<u64>,
 }
 
-/// What a client was told.
+/// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
-    /// That it is done.
+    /// The request succeeded without returning a value.
     Done,
-    /// A value.
+    /// The request returned this value.
     Value(Text),
-    /// That it may not.
+    /// Permission was denied.
     Denied,
-    /// That it makes no sense: something is there that should not be, or the other way round.
+    /// The request is invalid in the current state, because something already exists or does not exist.
     Refused,
 }

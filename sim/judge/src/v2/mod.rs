@@ -1,7 +1,7 @@
-//! Judges what clients were told over etcd's v2 API: whether every answer, and every refusal, is right at some moment between the
-//! question and the answer. So something that was taken away is gone for every request that begins later, wherever it is asked.
+//! Checks the responses of etcd's v2 API. Every response, including every rejection, must be correct at some point
+//! between the request and the response. Revoked access is therefore denied to every later request, on any member.
 //!
-//! The members' records are not read: where they decide on what they happen to know, it is what clients see that is wrong.
+//! Member records are not used: if a member decides on stale data, the error is visible to clients.
 
 mod anomaly;
 mod auth;
@@ -21,21 +21,21 @@ use call::{Answer, Call, Seen};
 use model::Rules;
 use std::collections::BTreeMap;
 
-/// The property that a wrong answer breaks.
+/// The property that a wrong v2 response violates.
 const PROPERTY: &str = "P20";
 
-/// A history with what was asked over v2 taken out.
+/// A history split into its v2 calls and all other events.
 pub(crate) struct Apart {
     calls: Calls<Rules>,
-    /// The same with what each member must have known.
+    /// The v2 calls, each annotated with the auth changes that its member must have known.
     seen: Calls<Rules>,
     /// The member that each call was sent to.
     members: BTreeMap<u64, u64>,
-    /// What is left, if anything was asked of it.
+    /// The history without the v2 calls, or `None` if it has no other calls.
     pub(crate) rest: Option<History>,
 }
 
-/// Takes the calls over v2 out of a history; `None` if it has none.
+/// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
 pub(crate) fn apart(history: &History) -> Option<Apart> {
     let is_v2 = |event: &&Event| match &event.what {
         What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
@@ -71,11 +71,12 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
     })
 }
 
-/// What clients saw, in the judge's own terms. Calls are named by their numbers.
+/// Converts the v2 calls to a linearizability history whose positions are call numbers. If `sees` is set, each call
+/// records the auth changes that had completed before it.
 fn read(history: &History, sees: bool) -> Calls<Rules> {
     let mut calls = Calls::counted_in("call");
     let mut pending: BTreeMap<u64, Open> = BTreeMap::new();
-    // Answered changes of users and roles, with the member that answered.
+    // Completed changes of users and roles, each with the member that answered it.
     let mut changes: Vec<(u64, u64)> = Vec::new();
     for event in &history.events {
         match &event.what {
@@ -128,9 +129,9 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
                 }
                 match answer {
                     Some(answer) => calls.answer(open.pending, answer),
-                    // A read that was told nothing has done nothing, nor has a request that was never sent.
+                    // A read without a response has no effect, and neither has a request that was never sent.
                     None if open.is_read || is_unsent(outcome) => calls.withdraw(open.pending),
-                    // It may have taken effect, or may yet.
+                    // The call may have taken effect, or may do so later.
                     None => {}
                 }
             }
@@ -140,7 +141,7 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
     calls
 }
 
-/// A call that has no answer yet.
+/// A v2 call that has not returned yet.
 struct Open {
     pending: Pending,
     member: u64,
@@ -152,7 +153,7 @@ fn is_unsent(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
 }
 
-/// What the answer says; `None` if it says nothing.
+/// Converts an outcome to a v2 response. Returns `None` if the outcome reveals nothing.
 fn answer(outcome: &Outcome) -> Option<Answer> {
     match outcome {
         Outcome::Ok(reply) => match reply.kvs.first() {
@@ -167,7 +168,7 @@ fn answer(outcome: &Outcome) -> Option<Answer> {
 }
 
 impl Apart {
-    /// Whether the answers over v2 fit together.
+    /// Checks that the v2 calls are linearizable, and names the anomalies that explain a violation.
     pub(crate) fn judge(&self) -> Verdict {
         let verdict = check(&Rules::default(), &self.calls);
         match verdict.kind {
@@ -176,7 +177,7 @@ impl Apart {
                 if !says.is_empty() {
                     says += ": ";
                 }
-                // The sentence names one call: the one that has no place.
+                // The sentence names exactly one call: the one that cannot be placed.
                 let is_named = |(call, _): &(&u64, &u64)| {
                     verdict
                         .sentence
@@ -192,7 +193,7 @@ impl Apart {
                     ..verdict
                 }
             }
-            // Nobody was told anything, which is no fault of anybody's.
+            // No v2 call got a response, which is not a violation.
             VerdictKind::Undecided if verdict.property.as_deref() == Some("history") => {
                 Verdict::ok()
             }

@@ -1,4 +1,4 @@
-//! What may be answered when.
+//! Sequential specification of the v2 API.
 
 use super::anomaly::Forgiven;
 use super::call::{Answer, Call};
@@ -9,10 +9,10 @@ use crate::text::Text;
 use crate::words::asked;
 use std::collections::BTreeSet;
 
-/// The rules of the v2 API.
+/// Linearizability model of the v2 API.
 #[derive(Default)]
 pub(super) struct Rules {
-    /// Nothing, but where a name is looked for.
+    /// Anomalies to accept. Empty except while the cause of a violation is diagnosed.
     pub(super) forgiven: Forgiven,
 }
 
@@ -35,7 +35,7 @@ impl Model for Rules {
         }
         let is_right = match (answer, &call.ask) {
             (None, _) => true,
-            // Whoever watches is told of a value that the key has, or had.
+            // A watch may return the key's current value or any earlier one.
             (Some(Answer::Value(value)), V2Ask::Watch { key }) => {
                 let had = state.keys.get(key);
                 right == Answer::Done && had.is_some_and(|values| values.contains(value))
@@ -89,7 +89,7 @@ impl Model for Rules {
     }
 }
 
-/// The right answer, and the state after it.
+/// Returns the correct response to a call, and the state after it.
 fn decided(state: &State, call: &Call) -> (Answer, State) {
     if !state.auth.permits(call) {
         return (Answer::Denied, state.clone());

@@ -1,4 +1,4 @@
-//! Which anomalies would explain answers that cannot be right.
+//! Finds the anomalies that explain a v2 violation.
 
 use super::anomaly::{Anomaly, Forgiven};
 use super::model::Rules;
@@ -6,13 +6,14 @@ use crate::linearizability::{Budget, History, check_briefly};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// How far is searched for each explanation.
+/// Budget of the search for each candidate set of anomalies.
 const BUDGET: Budget = Budget {
     steps: 20_000,
     states: 20_000,
 };
 
-/// What explains these answers, none of which can be missing; nothing if that cannot be said.
+/// Returns the descriptions of a minimal set of anomalies that explains the responses. The list is empty if no such set
+/// is found.
 pub(super) fn named(calls: &History<Rules>) -> Vec<&'static str> {
     let explains = |forgiven: &BTreeSet<Anomaly>| {
         let rules = Rules {

@@ -1,6 +1,7 @@
-//! What was true of users and roles before, and which of it a member may still take for true. Etcd's members decide by their own copies:
-//! one knows at least the changes that it has answered itself. And a change writes all of a role or a user, as read a moment before, so
-//! that what others changed at the same time can come back.
+//! Earlier states of the v2 users and roles, on which a stale member may still decide.
+//!
+//! Each etcd member decides on its own copy, which includes at least the changes that the member has answered itself. A
+//! change also rewrites a whole user or role as it was read just before, so it can undo a concurrent change.
 
 use super::auth::Auth;
 use super::call::Seen;
@@ -9,15 +10,15 @@ use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Everything before now.
+/// All earlier states of the v2 users and roles.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct Past {
     moments: Vec<Moment>,
-    /// What a user or a role may have or not, since two changes of it were made at the same time.
+    /// Grants that may or may not exist, because their user or role was changed concurrently.
     doubts: BTreeSet<Doubt>,
 }
 
-/// The name of a user and one of its roles, or that of a role and one of its patterns.
+/// A single grant: a user and one of its roles, or a role and one of its key patterns.
 type Doubt = (Kind, Text, Text);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -26,15 +27,15 @@ enum Kind {
     Role,
 }
 
-/// How it was before a change.
+/// The auth state before one change.
 #[derive(Clone, Debug)]
 struct Moment {
-    /// The call that made the change.
+    /// Number of the call that made the change.
     change: u64,
     auth: Arc<Auth>,
 }
 
-/// The same changes in the same order come to the same.
+/// Comparing call numbers is enough, because the same changes in the same order produce the same states.
 impl PartialEq for Moment {
     fn eq(&self, other: &Moment) -> bool {
         self.change == other.change
@@ -48,14 +49,14 @@ impl Hash for Moment {
 }
 
 impl Past {
-    /// A call has made a change.
+    /// Records that a call changed the auth state from `before` to `after`.
     pub(super) fn add(&mut self, before: &Auth, after: &Auth, seen: &Seen) {
         let own = differences(before, after);
         let touched: BTreeSet<_> = own.iter().map(|(kind, name, _)| (*kind, name)).collect();
         let mut doubts = BTreeSet::new();
         let mut next = before;
         for moment in self.moments.iter().rev() {
-            // Whoever made the one cannot have known of the other.
+            // A change that had not completed when this call was sent is concurrent, and may be overwritten.
             if !seen.anywhere.contains(&moment.change) {
                 let lost = differences(&moment.auth, next).into_iter();
                 doubts.extend(lost.filter(|(kind, name, _)| touched.contains(&(*kind, name))));
@@ -70,7 +71,7 @@ impl Past {
         });
     }
 
-    /// What the member that was asked may have taken for true besides what is, the oldest first.
+    /// Returns the earlier states that the call's member may still hold, oldest first.
     pub(super) fn believed(&self, seen: &Seen) -> impl Iterator<Item = &Auth> {
         let mut moments = self.moments.iter();
         let known = moments.rposition(|moment| seen.here.contains(&moment.change));
@@ -78,7 +79,8 @@ impl Past {
         self.moments[from..].iter().map(|moment| &*moment.auth)
     }
 
-    /// Users and roles with all that is in doubt, or with nothing of it; `None` if nothing is.
+    /// Returns the auth state with all uncertain grants added (if `has_all` is true) or removed. Returns `None` if no
+    /// grant is uncertain.
     pub(super) fn doubted(&self, now: &Auth, has_all: bool) -> Option<Auth> {
         let mut auth = (!self.doubts.is_empty()).then(|| now.clone())?;
         for (kind, name, item) in &self.doubts {
@@ -100,7 +102,7 @@ impl Past {
     }
 }
 
-/// What a user or a role has in one of them alone.
+/// Returns the grants that exist in exactly one of the two states.
 fn differences(one: &Auth, other: &Auth) -> BTreeSet<Doubt> {
     let items = |auth: &Auth| -> BTreeSet<Doubt> {
         let users = auth.users.iter().flat_map(|(name, user)| {

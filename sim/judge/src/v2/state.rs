@@ -1,4 +1,4 @@
-//! Everything that the v2 API keeps, and what a permitted call makes of it.
+//! State of the v2 model, and the effect of an authorised call on it.
 
 use super::auth::{Auth, Role};
 use super::call::{Answer, Call};
@@ -7,18 +7,19 @@ use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything, between two calls.
+/// Complete state of the v2 API between two calls.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct State {
     pub(super) auth: Auth,
-    /// Every value that a key has had, the newest last. Whoever watches is told of older ones, too.
+    /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
-    /// What some members may still believe; empty as long as nothing is forgiven.
+    /// Earlier auth states that stale members may still hold. Empty unless anomalies are tolerated.
     pub(super) past: Past,
 }
 
 impl State {
-    /// Does what is asked; `None` if it makes no sense, and then nothing counts that was done.
+    /// Executes a request. Returns `None` if it is invalid in this state; the caller must then discard the state, which
+    /// may be partly changed.
     pub(super) fn carry_out(&mut self, ask: &V2Ask) -> Option<Answer> {
         match ask {
             V2Ask::Put { key, value } => {
@@ -60,7 +61,7 @@ impl State {
         Some(Answer::Done)
     }
 
-    /// Keeps how users and roles were before a call, if it has changed them.
+    /// Records the auth state from before a call, if the call changed it.
     pub(super) fn remember(&mut self, before: &State, call: &Call) {
         if let Some(seen) = &call.seen
             && self.auth != before.auth

@@ -1,4 +1,4 @@
-//! Stories that are right, and the same with one wrong answer.
+//! Tests of the v2 checker with correct histories, and with variants that have one wrong response.
 
 use super::apart;
 use crate::record::{
@@ -6,7 +6,8 @@ use crate::record::{
 };
 use crate::verdict::VerdictKind;
 
-/// A call, who makes it, and what it is told: a value, nothing, or `denied`, `refused`, `lost`.
+/// A test call: `user:password`, the request, and the response. The response is a value, empty for plain success,
+/// `denied` or `refused`.
 type Told = (&'static str, V2Ask, &'static str);
 
 fn history(calls: Vec<Told>) -> History {
@@ -14,7 +15,7 @@ fn history(calls: Vec<Told>) -> History {
     history_of(calls.collect(), (0, 0))
 }
 
-/// The same with the member that each is for. One call, `late`, is answered only after another one.
+/// Builds a history from calls and the members that receive them. The call `late` returns only after the call `after`.
 fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
     let mut events = Vec::new();
     let mut last = None;
@@ -157,8 +158,8 @@ fn every_answer_is_right_or_names_itself() {
     );
 }
 
-/// After a beginning that every member has heard of: what is asked of which member, how many calls are answered before the first of
-/// them is, and the name of what went wrong.
+/// Asserts that the calls `more`, after a setup that every member has applied, cause a violation that names the anomaly
+/// `name`. The first of these calls returns only after `before` further calls.
 #[track_caller]
 fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
     let mut calls: Vec<(u64, Told)> = guarded().into_iter().map(|told| (1, told)).collect();
@@ -195,7 +196,7 @@ fn put(value: &str) -> V2Ask {
     }
 }
 
-/// Gives `bob`'s role a pattern, or takes it away.
+/// Returns a request that grants a pattern to `bob`'s role, or revokes it.
 fn pattern(pattern: &str, allows: bool) -> V2Ask {
     let (role, pattern) = ("r".into(), pattern.into());
     match allows {
@@ -304,7 +305,7 @@ fn what_else_went_wrong_is_named() {
     check_name(torn, 2, name);
 }
 
-/// A member that has answered a revocation knows of it.
+/// The member answered the revocation itself, so staleness cannot explain the response.
 #[test]
 fn what_nothing_explains_has_no_name() {
     let mut calls = guarded();

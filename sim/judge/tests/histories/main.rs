@@ -1,14 +1,15 @@
-//! Histories in every form that the judge reads, with the verdicts that they must get.
+//! Checks histories in every supported Jepsen format against their expected verdicts.
 //!
-//! `examples/` has small ones. Where the variable `GATEHOUSE_HISTORIES` names a folder with others and a `verdicts.tsv` (file,
-//! tab, whether it is linearizable), those are judged too.
+//! `examples/` holds small histories. If `GATEHOUSE_HISTORIES` names a folder with further histories and a
+//! `verdicts.tsv` (file name, tab, whether it is linearizable), those are checked too.
 
 use gatehouse_judge::jepsen::{Format, Object, Recording};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// File, form, what it is taken for, and what its verdict says: nothing if all is right.
+/// File name, format, detected object type, and a fragment of the verdict's sentence, which is empty for a linearizable
+/// history.
 const EXAMPLES: [(&str, Format, Object, &str); 13] = [
     (
         "stale-read.edn",
@@ -93,7 +94,7 @@ fn each_example_gets_its_verdict() {
     assert_eq!(files, EXAMPLES.len(), "a file that nobody judges");
 }
 
-/// A way in which somebody's editor or shell saves a text.
+/// A change that an editor or a shell may make when it saves a text.
 type Saved = fn(&str) -> String;
 
 #[test]
@@ -127,7 +128,7 @@ fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
 #[test]
 fn histories_of_other_checkers_get_their_known_verdicts() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
-        // Past the test's capture, so that everybody reads it.
+        // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
         let said =
             "left out: GATEHOUSE_HISTORIES names no folder with histories of other checkers\n";
         std::io::stderr().write_all(said.as_bytes()).unwrap();
@@ -140,7 +141,7 @@ fn histories_of_other_checkers_get_their_known_verdicts() {
             panic!("verdicts.tsv: {line}: no tab");
         };
         let Ok(right) = right.trim().parse::<bool>() else {
-            continue; // The heading.
+            continue; // Skip the heading row.
         };
         let (_, verdict) = judge(name, &std::fs::read(folder.join(name)).unwrap());
         let expected = if right {

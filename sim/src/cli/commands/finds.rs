@@ -1,5 +1,5 @@
-//! What a session of fuzzing does with each run: it tells and keeps the result, and makes the first failing plans of each
-//! kind smaller.
+//! Handles each result of a fuzz session: prints it, stores it, and minimises the first few failing plans for each
+//! property.
 
 use super::run::Report;
 use super::shrink::{Outcome, not_repeated, store};
@@ -16,22 +16,23 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Most failing plans of one property that a session makes smaller: more of them are most likely the same.
+/// Maximum number of failing plans per property that a fuzz session minimises. Further ones most likely show the same
+/// bug.
 const ALIKE_MAX: u32 = 3;
 
-/// What a session has found so far.
+/// Handler for the results of a fuzz session.
 pub(super) struct Finds<'s> {
     session: &'s Session,
     args: &'s CheckedArgs,
     results: Option<ResultsFile>,
-    /// Whether the session is to end, which it then does soon, also while it makes a plan smaller.
+    /// Returns whether the session should stop. Minimisation polls it too, so that the session stops promptly.
     is_over: &'s dyn Fn() -> bool,
-    /// Failing plans of each property.
+    /// Number of failing plans seen so far for each property.
     alike: BTreeMap<Option<String>, u32>,
 }
 
 impl<'s> Finds<'s> {
-    /// Nothing yet.
+    /// Creates a handler that has seen no results yet.
     pub(super) fn new(
         session: &'s Session,
         args: &'s CheckedArgs,
@@ -47,17 +48,18 @@ impl<'s> Finds<'s> {
         }
     }
 
-    /// Tells and keeps a result; makes the plan smaller if it failed and is one of the first of its kind.
+    /// Prints and stores the result of `run`. Minimises its plan if it is one of the first failures of its property.
     ///
     /// # Errors
-    /// A stdout or a report directory that cannot be written.
+    /// Returns an error if stdout or the report directory cannot be written.
     pub(super) fn take<W: Write>(
         &mut self,
         report: &mut Report<'_, W>,
         run: &Run,
     ) -> Result<(), Failure> {
         let history = keep(report, run, self.session.profile)?;
-        // Before the plan is made smaller: whatever goes wrong there, the find is known, and the session goes on after it.
+        // Record the result before minimising, so that the failure is not lost and a resumed session skips this seed
+        // even if minimisation goes wrong.
         if let Some(results) = &mut self.results {
             results.add(run, history.as_deref())?;
         }
@@ -87,10 +89,11 @@ impl<'s> Finds<'s> {
     }
 }
 
-/// Tells a result, and writes a failing plan beside its history.
+/// Reports the result of `run` and, if it failed, writes its plan next to its history. Returns the path of the history
+/// if it was stored.
 ///
 /// # Errors
-/// A stdout or a report directory that cannot be written.
+/// Returns an error if stdout or the report directory cannot be written.
 pub(super) fn keep<W: Write>(
     report: &mut Report<'_, W>,
     run: &Run,

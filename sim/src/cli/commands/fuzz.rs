@@ -1,4 +1,4 @@
-//! `fuzz`: plans that are drawn from seed numbers.
+//! The `fuzz` command: runs plans that are generated from seeds.
 
 use super::finds::{Finds, keep};
 use super::run::Report;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 impl Session {
-    /// The seeds in question.
+    /// Returns the seeds that this session runs.
     fn share(&self) -> Result<Share, Failure> {
         let seeds = match (self.seeds.given(), self.minutes) {
             (Some(seeds), _) => seeds,
@@ -32,7 +32,7 @@ impl Session {
         Ok(Share::of(&seeds, self.shard))
     }
 
-    /// Where its results are kept.
+    /// Returns the path of this session's results file.
     fn results(&self, args: &CheckedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
@@ -40,7 +40,8 @@ impl Session {
         args.report.join(name)
     }
 
-    /// The runs that were made before, if it goes on with them.
+    /// Opens the session's results file and, with `--resume`, returns the runs already in it. Sessions with a planted
+    /// bug or in reverse order have no results file.
     fn begin<W: Write>(
         &self,
         share: Share,
@@ -67,7 +68,7 @@ impl Session {
             return Ok((Some(file), Vec::new()));
         }
         let (file, mut runs) = ResultsFile::go_on(&path)?;
-        // Somebody may ask for fewer seeds than before.
+        // The user may request fewer seeds than the earlier session ran.
         runs.truncate(share.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
             let problem = format!(
@@ -91,10 +92,10 @@ impl Session {
     }
 }
 
-/// Runs the plans of the given seeds of a profile, or of a share of them.
+/// Runs the generated plans for the given profile and seeds, or for one shard of the seeds.
 ///
 /// # Errors
-/// Bad input, a stdout or a report directory that cannot be written.
+/// Returns an error if the arguments are invalid, or if stdout or the report directory cannot be written.
 pub(crate) fn execute(
     session: &Session,
     args: &CheckedArgs,
@@ -102,7 +103,7 @@ pub(crate) fn execute(
 ) -> Result<Exit, Failure> {
     let share = session.share()?;
     if share.count == 0 {
-        // Whoever starts all shares alike need not count the seeds first.
+        // An empty shard is not an error, so a script can start all shards without counting the seeds first.
         say("there are fewer seeds than shares, and none for this one: nothing to run");
         return Ok(Exit::Expected);
     }
@@ -163,10 +164,10 @@ pub(crate) fn execute(
     Ok(exit)
 }
 
-/// Makes the run of one seed and nothing besides.
+/// Runs the generated plan of a single seed, without a results file and without minimising it.
 ///
 /// # Errors
-/// A stdout or a report directory that cannot be written.
+/// Returns an error if stdout or the report directory cannot be written.
 pub(crate) fn once(
     profile: Profile,
     seed: u64,

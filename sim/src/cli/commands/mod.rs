@@ -1,4 +1,4 @@
-//! One file for each command, and what they share: how a command ends.
+//! The commands of the simulator, one module each, and their shared exit status and error types.
 
 pub(crate) mod bugs;
 pub(crate) mod check;
@@ -17,26 +17,26 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::ScenarioError;
 use std::io;
 
-/// How a command ended; the number is the exit code, which scripts depend on.
+/// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// As expected; with a planted bug: found.
+    /// Success. With a planted bug: the bug was found.
     #[default]
     Expected = 0,
-    /// A safety violation; with a planted bug: not found.
+    /// A safety violation was found. With a planted bug: the bug was not found.
     Violation = 1,
-    /// Bad input, or an output that is gone.
+    /// The input was invalid, or the output could not be written.
     Usage = 2,
-    /// No progress.
+    /// A run made no progress.
     Stuck = 3,
-    /// The same run came out differently.
+    /// The same plan and seed produced different runs.
     Nondeterminism = 4,
-    /// The judge cannot say.
+    /// The checker could not reach a verdict.
     Undecided = 5,
 }
 
 impl Exit {
-    /// The exit code that a verdict asks for.
+    /// Returns the exit status for a verdict.
     pub(crate) fn of(kind: VerdictKind) -> Exit {
         match kind {
             VerdictKind::Ok => Exit::Expected,
@@ -47,7 +47,8 @@ impl Exit {
         }
     }
 
-    /// The graver of two: what makes all other results doubtful comes first, "cannot say" last.
+    /// Returns the more severe of two statuses. Those that cast doubt on all other results rank highest, and
+    /// `Undecided` is the mildest failure.
     pub(crate) fn worse(self, other: Exit) -> Exit {
         let grave = |exit: Exit| match exit {
             Exit::Expected => 0,
@@ -65,19 +66,19 @@ impl Exit {
     }
 }
 
-/// Why a command could not do its work.
+/// Error that prevents a command from producing a result.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// The arguments make no sense.
+    /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
-    /// No scenario to run.
+    /// A scenario cannot be found or loaded.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
     /// A history cannot be read or written.
     #[error(transparent)]
     History(#[from] HistoryError),
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }

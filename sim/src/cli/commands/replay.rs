@@ -1,4 +1,4 @@
-//! `replay`: the same run again, if asked with the log on virtual time.
+//! The `replay` command: repeats one run, optionally with a log that has virtual timestamps.
 
 use super::selected::{Selected, selected};
 use super::{Exit, Failure, fuzz, run};
@@ -6,13 +6,13 @@ use crate::cli::args::{Seeds, Selection};
 use crate::cli::checked_args::CheckedArgs;
 use std::io::Write;
 
-/// What the log of a verbose replay shows unless something else was asked for.
+/// Log filter for `replay --verbose`, used if no log level is set.
 const VERBOSE: &str = "warn,gatehouse=debug,gatehouse_sim=debug";
 
-/// Replays.
+/// Repeats the selected run and prints its details.
 ///
 /// # Errors
-/// Bad input, or a stdout that is gone.
+/// Returns an error if the arguments are invalid or the output cannot be written.
 pub(crate) fn execute(
     what: &Selection,
     verbose: bool,
@@ -23,7 +23,7 @@ pub(crate) fn execute(
         args.log = Some(VERBOSE.to_owned());
     }
     args.details = true;
-    // Two logs on one stderr could not be read.
+    // The logs of parallel runs would interleave on stderr.
     args.jobs = 1;
     match selected(what)? {
         Selected::Scenarios(scenarios, seed) => {

@@ -1,5 +1,6 @@
-//! `report`: the page of a run; or what a whole session of fuzzing comes to, with a page for each kind of failure; or what the
-//! histories that other commands left in a directory come to, with a page for each.
+//! The `report` command. For a history file, it writes an HTML page. For the results of a fuzz session, it prints a
+//! summary and writes a page for each kind of failure. For any other directory of histories, it prints a summary and
+//! writes a page for each history.
 
 use super::{Exit, Failure};
 use crate::cli::checked_args::CheckedArgs;
@@ -18,10 +19,10 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// What the names of session results end with.
+/// File name suffix of fuzz results files.
 const RESULTS: &str = ".runs.jsonl";
 
-/// A page, as programs read it.
+/// JSON output line for one HTML page.
 #[derive(Serialize)]
 struct PageLine<'p> {
     scenario: &'p str,
@@ -34,10 +35,10 @@ struct PageLine<'p> {
     page: &'p Path,
 }
 
-/// Builds the page for the history in `what`, or all of those that a session left in the directory `what`.
+/// Writes the HTML page for the history file `what`, or summarises `what` if it is a directory.
 ///
 /// # Errors
-/// Neither a history nor a session, or an output that cannot be written.
+/// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
 pub(crate) fn execute(
     what: &Path,
     args: &CheckedArgs,
@@ -52,7 +53,7 @@ pub(crate) fn execute(
     Ok(Exit::Expected)
 }
 
-/// Writes the page beside its history, and says where.
+/// Writes the HTML page next to the history file, and prints the verdict, the key events and the page's path.
 fn build(
     file: &Path,
     history: &History,
@@ -94,7 +95,7 @@ fn write_page(
     args: &CheckedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
-    // `shrink` and `fuzz` keep the plan beside the history, or among the scenarios.
+    // `shrink` and `fuzz` save the plan next to the history or among the scenarios.
     let plan = std::fs::read_to_string(file.with_extension("toml")).ok();
     let plan = plan.or_else(|| scenarios::text_of(&history.header.scenario));
     let text = report::page_with_plan(history, verdict, &again(history, args), plan.as_deref());
@@ -102,7 +103,7 @@ fn write_page(
     Ok(page)
 }
 
-/// The commands that make the run again, and that make it smaller.
+/// Returns the `replay` and `shrink` command lines for the run in `history`.
 fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
@@ -114,7 +115,7 @@ fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
         _ if scenarios::named(&header.scenario).is_ok() => {
             format!("{} --scenario {}", header.seed, header.scenario)
         }
-        // Of a plan that stands elsewhere, a history knows the name alone.
+        // The history records only the plan's name, so the path of any other plan is unknown.
         _ => format!("PLAN.toml --seed {}", header.seed),
     };
     ["replay", "shrink"]
@@ -122,7 +123,7 @@ fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
         .into()
 }
 
-/// Sums up the histories in a directory without results of fuzzing, and makes the page of each.
+/// Summarises the histories in a directory that has no fuzz results, and writes a page for each.
 fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
     let files = named(directory, ".jsonl")?;
     if files.is_empty() {
@@ -138,13 +139,13 @@ fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Resu
         let history = load_history(&file)?;
         let verdict = assess(&history).verdict;
         if verdict.kind == VerdictKind::Ok && args.format == Format::Text {
-            // What happened there is for whoever opens the page.
+            // The details of a passing run are only shown on its page.
             let page = write_page(&file, &history, &verdict, args)?;
             writeln!(out, "page: {}", page.display())?;
         } else {
             build(&file, &history, &verdict, args, out)?;
         }
-        // With a planted bug, a violation is what was looked for.
+        // With a planted bug, a violation is the expected result.
         if history.header.bug.is_none() {
             exit = exit.worse(Exit::of(verdict.kind));
         }
@@ -156,7 +157,7 @@ fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Resu
     Ok(exit)
 }
 
-/// Sums up what all shares of a session have done.
+/// Summarises the fuzz results of all shards in `directory`, or its histories if it has no fuzz results.
 fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
     let mut runs = Vec::new();
     for file in named(directory, RESULTS)? {
@@ -165,7 +166,7 @@ fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result
     if runs.is_empty() {
         return histories(directory, args, out);
     }
-    // The same seeds may have been run whole and in shares.
+    // The same seeds may have been run both with and without sharding.
     each_once(&mut runs);
     let mut table = Table::of_many();
     let mut exit = Exit::Expected;
@@ -194,7 +195,7 @@ fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result
             &serde_json::json!({ "runs": runs.len(), "never_seen": missed }),
         )?,
     }
-    // Marks that nobody hit say nothing of the server, but of how little was tried.
+    // Unreached coverage points do not indicate a server bug, only that too little was tested.
     if !missed.is_empty() && args.format == Format::Text {
         writeln!(out, "undecided: no run reached the marks above")?;
     }
@@ -205,7 +206,7 @@ fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result
     })
 }
 
-/// The page of the first of these runs whose history is there.
+/// Writes the page for the first of `runs` whose history is in `directory`.
 fn page_of_first(
     directory: &Path,
     runs: &[&PastRun],
@@ -213,7 +214,7 @@ fn page_of_first(
     out: &mut impl Write,
 ) -> Result<(), Failure> {
     for run in runs {
-        // Results may have been moved since.
+        // Use only the file name, because the results may have been moved.
         let name = run.history.as_deref().and_then(Path::file_name);
         let Some(file) = name
             .map(|name| directory.join(name))
@@ -226,7 +227,7 @@ fn page_of_first(
     Ok(())
 }
 
-/// The files in a directory whose names end like this, by name.
+/// Returns the files in `directory` whose names end with `end`, sorted by name.
 fn named(directory: &Path, end: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory)? {

@@ -1,4 +1,4 @@
-//! `run`: scenarios on their pinned or the given seeds.
+//! The `run` command: runs scenarios on their pinned seeds or on the given seeds.
 
 use super::{Exit, Failure};
 use crate::cli::args::Seeds;
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The scenarios in `files`, or all of them.
+/// Loads the scenarios in `files`, or all scenarios if `files` is empty.
 pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
     Ok(if files.is_empty() {
         scenarios::all()?
@@ -25,7 +25,7 @@ pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
     })
 }
 
-/// The seeds for a scenario: those asked for, else those it pins, else 1.
+/// Returns the seeds to run for `scenario`: those on the command line, otherwise its pinned seeds, otherwise seed 1.
 pub(crate) fn seeds(asked: &Seeds, scenario: &Scenario) -> Vec<u64> {
     match asked.given() {
         Some(range) => range.collect(),
@@ -34,7 +34,7 @@ pub(crate) fn seeds(asked: &Seeds, scenario: &Scenario) -> Vec<u64> {
     }
 }
 
-/// Every run that was asked for, with the file of its scenario.
+/// Returns every requested run, each with the file of its scenario.
 fn work(scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> Vec<(PathBuf, Work)> {
     let mut work = Vec::new();
     for bug in args.bug_runs() {
@@ -53,10 +53,10 @@ fn work(scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> Vec<(PathB
     work
 }
 
-/// Runs scenarios.
+/// Loads and runs the scenarios in `files`, or all scenarios if `files` is empty.
 ///
 /// # Errors
-/// Bad input, or a stdout that is gone.
+/// Returns an error if a scenario cannot be loaded or the output cannot be written.
 pub(crate) fn execute(
     files: &[PathBuf],
     asked: &Seeds,
@@ -66,10 +66,10 @@ pub(crate) fn execute(
     execute_on(&scenarios(files)?, asked, args, out)
 }
 
-/// Runs these scenarios.
+/// Runs scenarios that are already loaded.
 ///
 /// # Errors
-/// A stdout or a report directory that cannot be written.
+/// Returns an error if stdout or the report directory cannot be written.
 pub(crate) fn execute_on(
     scenarios: &[Scenario],
     asked: &Seeds,
@@ -82,7 +82,7 @@ pub(crate) fn execute_on(
     }
     let (files, work): (Vec<PathBuf>, Vec<Work>) = work.into_iter().unzip();
     let mut report = Report::new(args, work.len(), None, out)?;
-    // One scenario cannot see everything.
+    // A single scenario is not expected to reach every coverage point.
     report.wide = scenarios.len() > 1;
     let mut files = files.iter();
     let mut failure = None;
@@ -105,7 +105,7 @@ pub(crate) fn execute_on(
     }
 }
 
-/// Prints results as they come, and sums them up.
+/// Prints and stores run results as they arrive, and summarises them at the end.
 pub(crate) struct Report<'r, W: Write> {
     args: &'r CheckedArgs,
     out: &'r mut W,
@@ -116,15 +116,15 @@ pub(crate) struct Report<'r, W: Write> {
     exit: Exit,
     found: Vec<&'static str>,
     with_bug: bool,
-    /// Whether the runs together should have seen every window and mark.
+    /// Whether the runs together are expected to reach every delay window and coverage point.
     pub(crate) wide: bool,
 }
 
 impl<'r, W: Write> Report<'r, W> {
-    /// For so many runs, or as many as `longest` lets through.
+    /// Creates a reporter for at most `runs` runs, with the optional time limit `longest`.
     ///
     /// # Errors
-    /// A report directory that cannot be written.
+    /// Returns an error if the report directory cannot be written.
     pub(crate) fn new(
         args: &'r CheckedArgs,
         runs: usize,
@@ -147,11 +147,11 @@ impl<'r, W: Write> Report<'r, W> {
         })
     }
 
-    /// Takes the next result; `again` is what `replay` must be told to make the run again. Gives the file of the history
-    /// if it was kept.
+    /// Reports the next result. `again` holds the arguments with which `replay` repeats the run. Returns the path of
+    /// the history if it was stored.
     ///
     /// # Errors
-    /// A stdout or a report directory that cannot be written.
+    /// Returns an error if stdout or the report directory cannot be written.
     pub(crate) fn take(&mut self, run: &Run, again: &str) -> Result<Option<PathBuf>, Failure> {
         let history = self.directory.offer(run)?;
         if run.bug.is_some() {
@@ -168,7 +168,7 @@ impl<'r, W: Write> Report<'r, W> {
             Format::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
                 self.progress.aside(|| {
                     describe_run(self.out, run, again, history.as_deref(), self.args)?;
-                    // Shown now, and not in the middle of the next bar.
+                    // Flush now, so that the text does not appear in the middle of the redrawn progress bar.
                     self.out.flush()
                 })?;
             }
@@ -180,16 +180,16 @@ impl<'r, W: Write> Report<'r, W> {
         Ok(history)
     }
 
-    /// Counts a run that was made before.
+    /// Adds a run from an earlier session to the table and the exit status.
     pub(crate) fn recall(&mut self, run: &Outline<'_>) {
         self.exit = self.exit.worse(Exit::of(run.verdict));
         self.table.add(run, self.jobs);
     }
 
-    /// Prints something that belongs to the last run, for people.
+    /// Prints a note about the last run to stdout. Does nothing in JSON format.
     ///
     /// # Errors
-    /// A stdout that is gone.
+    /// Returns an error if stdout cannot be written.
     pub(crate) fn tell(&mut self, text: &str) -> io::Result<()> {
         if self.args.format == Format::Text {
             self.progress.aside(|| {
@@ -200,16 +200,16 @@ impl<'r, W: Write> Report<'r, W> {
         Ok(())
     }
 
-    /// Says on stderr what else there is to know, and ends the command with `exit` unless there is worse.
+    /// Prints a warning to stderr and raises the command's exit status to at least `exit`.
     pub(crate) fn warn(&mut self, text: &str, exit: Exit) {
         self.exit = self.exit.worse(exit);
         self.progress.aside(|| say(text));
     }
 
-    /// Sums up.
+    /// Prints the summary and returns the command's exit status.
     ///
     /// # Errors
-    /// A stdout that is gone.
+    /// Returns an error if stdout cannot be written.
     pub(crate) fn finish(self) -> Result<Exit, Failure> {
         self.progress.clear();
         if self.args.format == Format::Text {
@@ -222,7 +222,7 @@ impl<'r, W: Write> Report<'r, W> {
         if !self.with_bug {
             return Ok(self.exit);
         }
-        // A name that selects several switches is found when each of them is.
+        // A slug that selects several variants counts as found only if every variant was found.
         let all = self
             .args
             .bugs
@@ -234,7 +234,7 @@ impl<'r, W: Write> Report<'r, W> {
         if self.args.format == Format::Text {
             let missed = self.args.bugs.iter().map(|bug| bug.slug());
             let missed: Vec<&str> = missed.filter(|slug| !self.found.contains(slug)).collect();
-            // The plan may have named it.
+            // The list is empty if the bug came from the plan instead of `--bug`.
             let which = if missed.is_empty() {
                 String::new()
             } else {
@@ -246,7 +246,7 @@ impl<'r, W: Write> Report<'r, W> {
     }
 }
 
-/// Describes a run and how to see it again.
+/// Prints a run's verdict and the command that replays it.
 fn describe_run(
     out: &mut impl Write,
     run: &Run,

@@ -1,4 +1,4 @@
-//! `scenarios`: what there is, or the files of all of it, to change and to run.
+//! The `scenarios` command: lists the scenarios, or exports them as files to edit and run.
 
 use super::{Exit, Failure};
 use crate::cli::checked_args::CheckedArgs;
@@ -11,7 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-/// A scenario, as programs read it.
+/// JSON output line for one scenario.
 #[derive(Serialize)]
 struct ScenarioLine<'s> {
     scenario: &'s str,
@@ -23,7 +23,7 @@ struct ScenarioLine<'s> {
 /// Lists the scenarios, or writes them into the directory `export`.
 ///
 /// # Errors
-/// Scenarios that cannot be read, or an output that cannot be written.
+/// Returns an error if a scenario cannot be read or the output cannot be written.
 pub(crate) fn execute(
     export: Option<&Path>,
     args: &CheckedArgs,
@@ -58,7 +58,8 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes each into a file of its name. One that is there already stays as it is: somebody may have changed it.
+/// Writes each scenario to a file of the same name. An existing file is never overwritten, because the user may have
+/// edited it.
 fn write(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
     let texts = scenarios::texts()?;
     fs::create_dir_all(directory).map_err(at(directory))?;

@@ -1,4 +1,4 @@
-//! Which plan and seed were typed, for commands that take one.
+//! Resolves the plan and seed arguments of the commands that take a single plan.
 
 use super::Failure;
 use crate::cli::args::Selection;
@@ -6,11 +6,11 @@ use gatehouse_sim::fuzz::Profile;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use std::path::{Path, PathBuf};
 
-/// What was selected.
+/// Plan and seed selected on the command line.
 pub(crate) enum Selected {
-    /// One plan file, with the seed if one is known.
+    /// A single scenario or plan file, with the seed if one is known.
     Scenarios(Vec<Scenario>, Option<u64>),
-    /// A drawn plan.
+    /// A plan generated from a profile and a seed.
     Drawn(Profile, u64),
 }
 
@@ -18,10 +18,10 @@ fn first_seed(scenario: &Scenario) -> u64 {
     scenario.plan.seeds.first().copied().unwrap_or(1)
 }
 
-/// Finds what was typed.
+/// Resolves the arguments to a plan and a seed.
 ///
 /// # Errors
-/// Arguments that contradict each other, or no such plan.
+/// Returns an error if the arguments conflict or the plan does not exist.
 pub(crate) fn selected(typed: &Selection) -> Result<Selected, Failure> {
     let usage = |problem: &str| Err(Failure::Usage(problem.to_owned()));
     match (typed.what.parse::<u64>(), &typed.scenario) {
@@ -42,7 +42,7 @@ pub(crate) fn selected(typed: &Selection) -> Result<Selected, Failure> {
         (Err(_), None) if typed.profile.is_some() => {
             usage("--profile belongs to a bare seed; a plan file says everything")
         }
-        // Too large, or in another notation.
+        // The argument looks like a seed, but is out of range or not a decimal number.
         (Err(problem), None)
             if typed
                 .what

@@ -1,4 +1,4 @@
-//! `shrink`: the smallest plan that still fails, stored as a scenario.
+//! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
 use super::selected::{Selected, selected};
 use super::{Exit, Failure};
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A plan that was made smaller, as programs read it.
+/// Result of minimising a plan, which is also the command's JSON output line.
 #[derive(Serialize)]
 pub(crate) struct Stored {
     scenario: String,
@@ -29,7 +29,8 @@ pub(crate) struct Stored {
     verdict: VerdictKind,
     property: Option<String>,
     bug: Option<&'static str>,
-    /// Steps of clients, repetitions counted, before and after; and faults.
+    /// Number of client steps before minimisation, including repetitions. The next two fields count the steps and
+    /// faults that remain.
     steps: u64,
     pub(crate) shrunk_ops: u64,
     shrunk_faults: usize,
@@ -39,18 +40,18 @@ pub(crate) struct Stored {
     sentence: String,
 }
 
-/// What came of a failing plan.
+/// Outcome of an attempt to minimise a failing plan.
 pub(crate) enum Outcome {
-    /// A smaller one.
+    /// The plan was minimised and saved.
     Stored(Stored),
-    /// Nothing, because it did not fail again; the file has the plan as it was.
+    /// The failure did not reproduce. The original plan was saved at this path.
     NotRepeated(PathBuf),
 }
 
-/// Makes what `what` selects smaller.
+/// Minimises the plan that `what` selects.
 ///
 /// # Errors
-/// Bad input, a run that does not fail, or an output that cannot be written.
+/// Returns an error if the arguments are invalid, the run does not fail, or the output cannot be written.
 pub(crate) fn execute(
     what: &Selection,
     longest: Option<Duration>,
@@ -98,11 +99,11 @@ pub(crate) fn execute(
     Ok(Exit::Expected)
 }
 
-/// Makes `plan` smaller, of which `failed` is a failing run, until `is_over` says so. Keeps it among the scenarios of real
-/// finds, or in the report directory if a planted bug was on or the source tree does not take it.
+/// Minimises `plan`, whose failing run is `failed`, until it is minimal or `is_over` returns true. Saves the result in
+/// `scenarios/found`, or in the report directory if a planted bug was enabled or the source tree is not writable.
 ///
 /// # Errors
-/// An output that cannot be written.
+/// Returns an error if the plan or its history cannot be written.
 pub(crate) fn store(
     plan: &Plan,
     failed: &Run,
@@ -126,7 +127,7 @@ pub(crate) fn store(
     smaller.why = run.verdict.to_string();
     let origin = format!("Found with seed {} of \"{}\"", failed.seed, plan.name);
     let file = found_plans::keep(&mut smaller, &origin, &places(plan, failed, args))?;
-    // A history names the plan that makes it again.
+    // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
     directory.offer(&run)?;
@@ -146,7 +147,7 @@ pub(crate) fn store(
     }))
 }
 
-/// Where the smaller plan may go, the best place first.
+/// Returns the possible destinations of the minimised plan, in order of preference.
 fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
@@ -163,7 +164,7 @@ fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
     vec![Place { directory, name }, beside_history]
 }
 
-/// Says that a failure came once and not again, which puts all other results in doubt.
+/// Returns the message for a failure that did not reproduce. Such nondeterminism casts doubt on all other results.
 pub(crate) fn not_repeated(failed: &Run, whole: &Path) -> String {
     format!(
         "{} seed {}: the failure did not repeat with the same plan and seed, which is nondeterminism; the plan stays as it \
@@ -175,7 +176,7 @@ pub(crate) fn not_repeated(failed: &Run, whole: &Path) -> String {
 }
 
 impl Stored {
-    /// For people.
+    /// Formats the result for text output.
     pub(crate) fn text(&self, args: &CheckedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(

@@ -1,5 +1,6 @@
-//! `twice`: determinism. The same runs in two processes, one without a log and one run at a time, the other with the full
-//! log, two at a time and from the last run to the first, compared hash by hash.
+//! The `twice` command: checks determinism by executing the same runs in two processes and comparing their trace
+//! hashes. One process has no log and executes one run at a time. The other has the full log and executes two at a
+//! time, in reverse order.
 
 use super::{Exit, Failure};
 use crate::cli::args::Seeds;
@@ -13,13 +14,15 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// What one of the two processes is told beyond the common arguments. Everything that must not matter differs.
+/// Settings of one of the two child processes. They differ in everything that must not affect a run.
 struct Side {
     name: &'static str,
     jobs: &'static str,
-    /// Every crate's log: formatting it all is the harshest test that the log changes nothing. It is thrown away.
+    /// Log filter. Formatting the log of every crate is the strictest test that logging has no effect on a run. The
+    /// output is discarded.
     log: &'static str,
-    /// From the last run to the first: what a run leaves behind in its process must not matter to the next.
+    /// Whether to execute the runs in reverse order. State that a run leaves in its process must not affect the next
+    /// run.
     backwards: bool,
 }
 
@@ -38,7 +41,7 @@ const SIDES: [Side; 2] = [
     },
 ];
 
-/// What is compared, of one run's JSON line.
+/// The fields of a run's JSON output line that are compared between the two processes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 struct Line {
     scenario: String,
@@ -50,10 +53,11 @@ struct Line {
     virtual_ms: u64,
 }
 
-/// Runs everything twice and compares.
+/// Executes every run in two child processes and compares the results.
 ///
 /// # Errors
-/// Bad input, a process that cannot be started, or a stdout that is gone.
+/// Returns an error if the arguments are invalid, a child process cannot be started or fails, or stdout cannot be
+/// written.
 pub(crate) fn execute(
     files: &[PathBuf],
     profile: Option<Profile>,
@@ -66,7 +70,7 @@ pub(crate) fn execute(
             .map(OsString::from)
             .into()
     } else {
-        // Read here as well, so that bad input is reported once and in full.
+        // Load the scenarios here too, so that invalid input is reported once and in full.
         super::run::scenarios(files)?;
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
@@ -112,7 +116,7 @@ fn seed_arguments(asked: &Seeds) -> Vec<String> {
     }
 }
 
-/// Both processes at once; they share nothing but the processors.
+/// Runs both child processes concurrently and returns their results. They share nothing but the processors.
 fn both(
     what: &[OsString],
     seeds: &[String],
@@ -145,7 +149,7 @@ fn both(
         command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            // One of them tells how far it is, where there is a terminal.
+            // Only the first process shows its progress.
             .stderr(match number {
                 0 => Stdio::inherit(),
                 _ => Stdio::null(),
@@ -180,7 +184,7 @@ fn parse(stdout: &[u8]) -> Result<Vec<Line>, Failure> {
     parsed.map_err(|error| Failure::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
 }
 
-/// A run that came out differently, as programs read it.
+/// JSON output line for a run that differed between the two processes.
 #[derive(Serialize)]
 struct Differing<'d> {
     scenario: &'d str,
@@ -218,10 +222,10 @@ fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write)
     }
 }
 
-/// How many equal events are shown before the first that differs.
+/// Number of matching trace lines to show before the first difference.
 const CONTEXT: usize = 5;
 
-/// Makes the run twice again, alone, and shows the first event that differs.
+/// Repeats the differing seed on its own in both processes, and prints the first trace line that differs.
 fn explain(
     line: &Line,
     what: &[OsString],
@@ -267,7 +271,7 @@ fn explain(
     Ok(())
 }
 
-/// A directory for the histories of both processes, removed at the end.
+/// Temporary directory for the histories of both child processes, removed on drop.
 struct Scratch(PathBuf);
 
 impl Scratch {
@@ -284,7 +288,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // What is left of it is in the system's own place for such things.
+        // A failure is harmless, because the directory is in the system's temporary directory.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

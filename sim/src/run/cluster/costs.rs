@@ -1,4 +1,5 @@
-//! Installs a plan's handshake time, bandwidth and CPU time in the simulation that runs on this thread.
+//! Installs a plan's simulated costs (connection set-up time, bandwidth and CPU time) in the simulation on the current
+//! thread.
 
 use gatehouse::platform::{limit_bandwidth, set_connect_time, set_row_costs};
 use gatehouse_clients::chance::{Purpose, Rng};
@@ -6,7 +7,7 @@ use gatehouse_clients::plan::Plan;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Installs the costs for the members at `addresses`, before they boot.
+/// Installs the plan's simulated costs for the members at `addresses`. Must be called before the members boot.
 pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
     if let Some(ms) = plan.long_round_trip_ms() {
         set_connect_time(Duration::from_millis(ms));

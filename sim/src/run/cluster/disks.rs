@@ -1,8 +1,8 @@
-//! What a fault can do to a member's disk.
+//! Disk faults of the simulated cluster.
 //!
-//! A member whose disk failed it stops by itself, and boots again when the fault is over. What it had not made durable is
-//! lost by then, as in a power cut: after an error nobody knows what the device has. A member whose store has rotted and
-//! cannot be used any more is *lost*: it stays down, and owes nothing from then on.
+//! A member stops on its own after a disk error and is rebooted when the fault ends. Its unsynced writes are lost, as
+//! in a power cut, because the state of a device is unknown after an error. A member whose store is corrupted beyond
+//! use is *out of service*: it stays down and is exempt from the liveness check.
 
 use super::Cluster;
 use gatehouse::platform::DiskOperation;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Cluster {
-    /// Cuts a member's power after so many more operations of its disk, and returns when it is cut.
+    /// Cuts a member's power after `operations` more disk operations. Returns once the power is cut.
     pub(crate) async fn cut_power_after(&self, member: u64, operations: u64) {
         let server = self.server(member);
         let disk = server.machine.disk();
@@ -31,7 +31,7 @@ impl Cluster {
         self.kill_if_fuse_blew(member);
     }
 
-    /// Switches a member off whose disk has no power any more.
+    /// Kills a member if the power cut scheduled on its disk has happened.
     pub(super) fn kill_if_fuse_blew(&self, member: u64) {
         let server = self.server(member);
         if server.fused.swap(false, Ordering::Relaxed) && server.machine.disk().has_no_power() {
@@ -39,19 +39,19 @@ impl Cluster {
         }
     }
 
-    /// A power cut comes with bytes that rot.
+    /// Prepares a member's disk for a power cut that is followed by bit rot. See `SimDisk::expect_rot`.
     pub(crate) fn expect_rot(&self, member: u64) {
         self.machine(member).disk().expect_rot();
     }
 
-    /// Changes bytes on a member's disk.
+    /// Corrupts up to `bytes` bytes on a member's disk (bit rot).
     pub(crate) fn rot(&self, member: u64, bytes: u64) {
         let changed = self.machine(member).disk().rot(bytes);
         self.recorder
             .fault(format!("{changed} bytes on the disk of n{member} rot"));
     }
 
-    /// Gives a member an empty disk in the place of its own. It owes nothing from then on, since the others rightly refuse it.
+    /// Kills a member and wipes its disk. The member is then out of service, because its peers correctly reject it.
     pub(crate) fn lose_disk(&self, member: u64) {
         self.kill(member);
         let server = self.server(member);
@@ -62,14 +62,14 @@ impl Cluster {
         ));
     }
 
-    /// Boots a member that [`Cluster::lose_disk`] has struck.
+    /// Boots a member whose disk was wiped by [`Cluster::lose_disk`].
     pub(crate) fn boot_blank(&self, member: u64) {
         self.recorder
             .fault(format!("restart n{member}, without data"));
         self.machine(member).start();
     }
 
-    /// Lets operations of a member's disk fail: all of them, or the next few.
+    /// Makes the `next` writes or syncs on a member's disk fail, or all of them if `next` is `None`.
     pub(crate) fn fail_disk(&self, member: u64, operation: DiskOperation, next: Option<u64>) {
         let many = next.map_or_else(|| "all".to_owned(), |next| format!("the next {next}"));
         let which = match operation {
@@ -81,14 +81,14 @@ impl Cluster {
         self.machine(member).disk().set_failing(operation, next);
     }
 
-    /// The end of [`Cluster::fail_disk`].
+    /// Undoes [`Cluster::fail_disk`], and reboots the member if an operation failed.
     pub(crate) fn mend_disk(&self, member: u64, operation: DiskOperation) {
         self.recorder.fault(format!("disk of n{member} mended"));
         self.machine(member).disk().set_failing(operation, Some(0));
         self.boot_if_failed(member);
     }
 
-    /// Leaves so many bytes on a member's disk.
+    /// Limits the free space on a member's disk to `free_bytes`.
     pub(crate) fn fill_disk(&self, member: u64, room: u64) {
         self.recorder
             .fault(format!("disk of n{member} full but for {room} bytes"));
@@ -96,7 +96,7 @@ impl Cluster {
         self.machine(member).disk().set_room(Some(room));
     }
 
-    /// The end of [`Cluster::fill_disk`].
+    /// Undoes [`Cluster::fill_disk`], and reboots the member if a write failed.
     pub(crate) fn empty_disk(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} has room again"));
@@ -104,19 +104,19 @@ impl Cluster {
         self.boot_if_failed(member);
     }
 
-    /// Lets a member's disk make nothing durable.
+    /// Blocks every sync on a member's disk until [`Cluster::unstall_disk`] is called.
     pub(crate) fn stall_disk(&self, member: u64) {
         self.recorder.fault(format!("disk of n{member} stalls"));
         self.machine(member).disk().set_stalled(true);
     }
 
-    /// The end of [`Cluster::stall_disk`].
+    /// Undoes [`Cluster::stall_disk`], so that syncs complete again.
     pub(crate) fn unstall_disk(&self, member: u64) {
         self.recorder.fault(format!("disk of n{member} goes on"));
         self.machine(member).disk().set_stalled(false);
     }
 
-    /// How long every sync of a member's disk takes.
+    /// Sets the latency of every sync on a member's disk.
     pub(crate) fn slow_disk(&self, member: u64, range: Range<Duration>) {
         self.recorder.fault(format!(
             "disk of n{member} syncs in {} ms and more",
@@ -125,19 +125,20 @@ impl Cluster {
         self.machine(member).disk().set_latency(range);
     }
 
-    /// The end of [`Cluster::slow_disk`].
+    /// Undoes [`Cluster::slow_disk`] by restoring the normal sync latency.
     pub(crate) fn quicken_disk(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} as fast as before"));
         self.machine(member).disk().reset_latency();
     }
 
-    /// Whether the member is lost: its store has rotted, and it cannot go on.
+    /// Whether a member takes no part in the run: its data is corrupt or lost, it was removed, or it is an unused
+    /// spare.
     pub(crate) fn is_lost(&self, member: u64) -> bool {
         self.server(member).lost.load(Ordering::Relaxed)
     }
 
-    /// Boots a member whose disk has failed it. It may not have come to its end yet.
+    /// Reboots a member whose disk has returned an error, even if its server has not exited yet.
     pub(super) fn boot_if_failed(&self, member: u64) {
         let disk = self.machine(member).disk();
         if disk.has_failed() && !disk.has_no_power() {

@@ -1,5 +1,5 @@
-//! The servers of a run: one simulated machine for each member, with a disk and a clock that outlive its reboots, and one
-//! machine for all clients. Everything that a fault can do to them is a method here.
+//! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
+//! machine for all clients. Every fault is injected through a method of [`Cluster`].
 
 mod costs;
 mod disks;
@@ -25,23 +25,23 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// One member's machine, and what its part in the run is.
+/// A member's simulated machine and its status in the run.
 struct Server {
     machine: Machine,
-    /// How the plan wants its clock to run, millionths.
+    /// Clock drift that the plan sets for this member, in parts per million.
     drift_ppm: i64,
-    /// Whether a fuse has been set to its disk, and nobody has seen yet that it blew.
+    /// Whether a power cut is scheduled on the member's disk and has not been handled yet.
     fused: AtomicBool,
-    /// Whether it takes no part: its store has rotted so that it cannot go on (see `disks.rs`), it has been removed from the
-    /// cluster, or it is a spare.
+    /// Whether the member takes no part in the run: its data is corrupt or lost (see `disks.rs`), it was removed from
+    /// the cluster, or it is a spare that has not been started.
     lost: Arc<AtomicBool>,
-    /// Whether it has never been switched on.
+    /// Whether the machine is a spare that has never been started.
     spare: AtomicBool,
-    /// The version of the server that it has installed, as a number.
+    /// Installed server version, encoded by `Version::number`.
     version: Arc<AtomicU32>,
 }
 
-/// The servers, and the machine of the clients.
+/// The simulated machines of a run (one per member, one for all clients) and their network.
 pub(crate) struct Cluster {
     handle: Handle,
     net: Arc<NetSim>,
@@ -50,12 +50,12 @@ pub(crate) struct Cluster {
     recorder: Recorder,
     latency: Span,
     loss: f64,
-    /// Whether the history must tell what time members take it to be: only signed tokens depend on that.
+    /// Whether the members' clock errors are recorded in the history. The checker needs them only for JWTs.
     tells_time: bool,
 }
 
 impl Cluster {
-    /// Boots every member. Must be called inside the simulation.
+    /// Boots all initial members and leaves the spares powered off. Must be called inside the simulation.
     pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &Recorder) -> Cluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
@@ -89,7 +89,7 @@ impl Cluster {
         cluster
     }
 
-    /// Takes note of what time a member takes it to be.
+    /// Records the offset and drift of a member's clock in the history, if the plan uses JWTs.
     fn tell_time(&self, member: u64) {
         if self.tells_time {
             let (ahead_us, drift_ppm) = self.machine(member).clock().error();
@@ -101,12 +101,12 @@ impl Cluster {
         }
     }
 
-    /// How many members there are.
+    /// Returns the number of member machines, including spares.
     pub(crate) fn size(&self) -> u64 {
         self.servers.len() as u64
     }
 
-    /// The machine on which clients run.
+    /// Returns the machine on which all clients run.
     pub(crate) fn clients(&self) -> &NodeHandle {
         &self.clients
     }
@@ -123,7 +123,7 @@ impl Cluster {
         &self.server(member).machine
     }
 
-    /// Cuts a member's power: what its disk had not made durable is lost or torn. Does nothing to a member that is down.
+    /// Cuts a member's power, which loses or tears its unsynced writes. Does nothing if the member is already down.
     pub(crate) fn kill(&self, member: u64) {
         let machine = self.machine(member);
         if machine.condition() == Condition::Down {
@@ -134,7 +134,8 @@ impl Cluster {
         machine.cut_power();
     }
 
-    /// Boots a member from what its disk holds, after a power cut if it was still up. Does nothing to one that is lost.
+    /// Boots a member from its disk, cutting the power first if the member is still up. Does nothing if it is out of
+    /// service.
     pub(crate) fn restart(&self, member: u64) {
         let machine = self.machine(member);
         if self.is_lost(member) {
@@ -149,7 +150,8 @@ impl Cluster {
         machine.start();
     }
 
-    /// Installs a version of the server, unless the member has a newer one. It runs from the next boot on.
+    /// Installs a server version on a member, unless a newer one is installed. The version takes effect at the next
+    /// boot.
     pub(crate) fn upgrade(&self, member: u64, version: &str) {
         let version = installed(version);
         self.recorder
@@ -158,7 +160,7 @@ impl Cluster {
         installed.fetch_max(version.number(), Ordering::Relaxed);
     }
 
-    /// Switches on a spare for the first time.
+    /// Starts a spare machine for the first time. Does nothing if the machine is not an unused spare.
     pub(crate) fn enlist(&self, spare: u64) {
         let server = self.server(spare);
         if server.spare.swap(false, Ordering::Relaxed) {
@@ -167,17 +169,17 @@ impl Cluster {
         }
     }
 
-    /// Whether a member owes clients an answer, once everything is healed.
+    /// Whether a member must serve clients after healing, that is, whether it is a voter and not out of service.
     pub(crate) fn owes_service(&self, member: u64) -> bool {
         !self.is_lost(member) && self.recorder.votes(member)
     }
 
-    /// Whether a member is a learner that has to catch up, once everything is healed.
+    /// Whether a member is a learner that must catch up after healing.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
         !self.is_lost(member) && self.recorder.is_learner(member)
     }
 
-    /// Freezes a member that is up.
+    /// Pauses a member's process if it is running.
     pub(crate) fn pause(&self, member: u64) {
         if self.machine(member).pause() {
             self.recorder.fault(format!("pause n{member}"));
@@ -185,7 +187,7 @@ impl Cluster {
         }
     }
 
-    /// Lets a frozen member go on.
+    /// Resumes a paused member.
     pub(crate) fn resume(&self, member: u64) {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
@@ -193,55 +195,56 @@ impl Cluster {
         }
     }
 
-    /// Cuts a member off from everything.
+    /// Disconnects a member from all peers and clients.
     pub(crate) fn isolate(&self, member: u64) {
         self.recorder.fault(format!("isolate n{member}"));
         self.recorder.hinder(Hindrance::Isolated(member));
         self.net.clog_node(self.machine(member).node());
     }
 
-    /// Ends an isolation.
+    /// Reconnects a member that was isolated.
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
         self.recorder.free(Hindrance::Isolated(member));
         self.net.unclog_node(self.machine(member).node());
     }
 
-    /// Lets nothing pass from one member to another any more. Not recorded: a partition is many of these.
+    /// Blocks all traffic from member `from` to member `to`. No history event is written, because the caller records
+    /// one event for the whole partition.
     pub(crate) fn cut(&self, from: u64, to: u64) {
         self.recorder.hinder(Hindrance::Cut(from, to));
         self.net
             .clog_link(self.machine(from).node(), self.machine(to).node());
     }
 
-    /// Lets messages pass from one member to another again.
+    /// Unblocks traffic from member `from` to member `to`.
     pub(crate) fn join(&self, from: u64, to: u64) {
         self.recorder.free(Hindrance::Cut(from, to));
         self.net
             .unclog_link(self.machine(from).node(), self.machine(to).node());
     }
 
-    /// How long every message travels from now on; the plan's own time with `None`.
+    /// Sets the latency of all network messages. `None` restores the plan's latency.
     pub(crate) fn set_latency(&self, latency: Option<Span>) {
         let latency = latency.unwrap_or(self.latency);
         self.net
             .update_config(|config| config.send_latency = travel(latency));
     }
 
-    /// Share of messages lost from now on; the plan's own with `None`.
+    /// Sets the packet loss rate of the network. `None` restores the plan's rate.
     pub(crate) fn set_loss(&self, loss: Option<f64>) {
         let loss = loss.unwrap_or(self.loss);
         self.net
             .update_config(|config| config.packet_loss_rate = loss);
     }
 
-    /// Lets every message between members arrive again, once and in order.
+    /// Stops dropping, duplicating and delaying individual raft messages.
     #[expect(clippy::unused_self, reason = "it is the cluster's own traffic")]
     pub(crate) fn deliver_all(&self) {
         gatehouse::mail::decide(None);
     }
 
-    /// How fast a member's clock runs from now on; as planned with `None`.
+    /// Sets the drift of a member's clock, in parts per million. `None` restores the plan's drift.
     pub(crate) fn set_drift(&self, member: u64, drift_ppm: Option<i64>) {
         let drift_ppm = drift_ppm.unwrap_or(self.server(member).drift_ppm);
         self.recorder
@@ -250,7 +253,7 @@ impl Cluster {
         self.tell_time(member);
     }
 
-    /// How far a member's time of day is off from now on.
+    /// Sets the offset of a member's wall clock from the true time.
     pub(crate) fn set_time_of_day(&self, member: u64, offset_ms: i64) {
         self.recorder
             .fault(format!("clock of n{member} is {offset_ms} ms ahead"));
@@ -258,7 +261,8 @@ impl Cluster {
         self.tell_time(member);
     }
 
-    /// Undoes whatever faults did: links, latency, clocks and disks as planned, every member running that is not lost.
+    /// Undoes all faults: restores the network, clocks and disks to the plan's settings, and starts or resumes every
+    /// member that is not out of service.
     pub(crate) fn heal(&self) {
         let members = 1..=self.size();
         for member in members.clone() {
@@ -280,7 +284,7 @@ impl Cluster {
             self.tell_time(member);
             self.resume(member);
             if self.recorder.votes(member) {
-                // A majority may need one that has been added, and that nobody has switched on yet.
+                // The quorum may need a spare that was added as a voter but has not been started yet.
                 self.enlist(member);
             }
             self.boot_if_failed(member);
@@ -292,22 +296,24 @@ impl Cluster {
         }
     }
 
-    /// Switches everything off for good, so that the tasks let go of what they hold: the simulator's runtime keeps
-    /// machines alive that keep each other alive, and a night of runs would fill the memory.
+    /// Shuts down all machines and wipes their disks, to free their memory. madsim leaks machines that refer to each
+    /// other, so a long series of runs would otherwise exhaust memory.
     pub(crate) async fn switch_off(&self) {
         for server in &self.servers {
             server.machine.cut_power();
         }
         self.handle.kill(self.clients.id());
-        // Killed tasks are dropped when the executor comes by.
+        // The executor drops killed tasks only when it next runs.
         tokio::time::sleep(Duration::from_millis(1)).await;
         for server in &self.servers {
             server.machine.disk().wipe();
         }
     }
 
-    /// What the machines did, for the trace hash. The disks' contents are left out: redb marks unused pages in builds with
-    /// debug assertions, and both kinds of build must give the same hash. What a store holds is in the probes.
+    /// Returns the disk and network counters that go into the trace hash.
+    ///
+    /// Disk contents are excluded, because redb marks unused pages only in builds with debug assertions, and all builds
+    /// must produce the same hash. The hashes recorded by the liveness check cover the contents of the stores.
     pub(crate) fn facts(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
@@ -317,7 +323,7 @@ impl Cluster {
     }
 }
 
-/// How long messages travel, as the network simulator takes it: its range leaves out the end.
+/// Converts an inclusive span of milliseconds to the half-open range that the network and disk simulators take.
 pub(crate) fn travel(span: Span) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
@@ -351,7 +357,7 @@ fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorde
     let boots = disk.clone();
     let lost = Arc::new(AtomicBool::new(false));
     let loses = Arc::clone(&lost);
-    // Runs at each boot. The clock's handle survives, the member's own view of it starts anew.
+    // `init` runs at every boot. The simulated clock survives a reboot, but the member gets a new `Clock` on top of it.
     let boot_clock = clock.clone();
     let init = move || {
         let (disk, clock) = (boots.clone(), boot_clock.clone());
@@ -372,19 +378,20 @@ fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorde
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
         extras.age.version = Version::from_number(runs.load(Ordering::Relaxed));
         if extras.age.version == Version::OLDEST {
-            // It did not know that one.
+            // The oldest version has no v2 API.
             extras.http.v2 = None;
         }
         let (disk, lost) = (boots.clone(), Arc::clone(&loses));
         async move {
-            // Nobody stops a member gently; the sender stays alive as long as the member runs.
+            // Members are never shut down gracefully. The sender must stay alive for as long as the member runs.
             let (_stop, stopped) = watch::channel(false);
             let run = || {
                 let (config, extras) = (config.clone(), extras.clone());
                 run_with(config, extras, parts(), stopped.clone(), None)
             };
             let mut ended = run().await;
-            // Whoever starts one that the others do not know yet, or cannot be asked about, starts it again.
+            // Joining fails while the peers are unreachable or do not know this member yet. Retry, as an operator
+            // would.
             while matches!(
                 &ended,
                 Err(ServerError::Member(MemberError::CannotJoin { .. }))
@@ -406,7 +413,8 @@ fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorde
     }
 }
 
-/// Takes note of a member that stopped though nobody stopped it. With a disk that a fault has made fail, it should have.
+/// Records that a member's server exited on its own. The exit counts as a failure of the run unless the member was
+/// removed, could not join, or was hit by an injected disk fault.
 fn report(
     member: u64,
     ended: Result<(), ServerError>,
@@ -429,7 +437,8 @@ fn report(
         Err(error) => (StopReason::of(&error), error.to_string()),
     };
     if disk.has_no_power() {
-        // In truth it ended with the power, without a word; whoever cut the power is about to say so.
+        // A real process would have died silently with the power. The task that cut the power is about to record the
+        // fault.
     } else if disk.is_rotten() && stop != StopReason::Other {
         lost.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
@@ -449,7 +458,7 @@ fn installed(version: &str) -> Version {
     version.parse().expect("a checked plan names versions")
 }
 
-/// What a member is told to keep.
+/// Converts the plan's auto-compaction retention to the server's setting.
 fn retention(planned: record::Retention) -> Retention {
     match planned {
         record::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
@@ -471,7 +480,8 @@ fn extras(plan: &Plan) -> Extras {
 
 fn config(plan: &Plan, member: u64) -> Config {
     let created: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
-    // Others know a member that has lost its data by where clients reach it. Nobody else needs to tell.
+    // Peers recognise a member that has lost its data by its advertised client URL. Only plans with a disk loss need
+    // one.
     let loses = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
     let known = plan.faults.iter().any(loses);
     let url = known.then(|| format!("http://{}:2379", address(member)));
@@ -495,12 +505,12 @@ fn config(plan: &Plan, member: u64) -> Config {
     }
 }
 
-/// Time that a client waits for a connection or for the answer to a ping.
+/// Returns the timeout that clients use for connecting and for keepalive pings. It is also the ping interval.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
 }
 
-/// A client's connection to a member.
+/// Creates a client channel to `member`.
 pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>) -> Channel {
     let timeout = client_keepalive(plan);
     let options = ChannelOptions {

@@ -1,4 +1,4 @@
-//! What members and clients of a simulation prove themselves with, besides passwords: all of it belongs to the build.
+//! Credentials of simulated members and clients: passwords, JWT keys and TLS certificates. All are fixed at build time.
 
 pub(crate) mod password;
 pub(crate) mod signed_tokens;

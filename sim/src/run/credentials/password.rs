@@ -1,11 +1,13 @@
-//! Passwords: plans and histories know ids, members get bytes.
+//! Derives passwords from password ids. Plans and histories contain only the ids; members receive the derived
+//! passwords.
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// How every password of a simulation begins, so that a search can prove that none is in a log, history or report.
+/// Prefix of every simulated password. Tests search for it to verify that no password leaks into a log, history or
+/// report.
 pub const PASSWORD_MARKER: &str = "pw-7f3c-";
 
-/// The password that `id` stands for. It is the same in every run, so that runs share their bcrypt hashes.
+/// Returns the password for `id`. It is the same in every run, so that runs can share cached bcrypt hashes.
 pub(crate) fn password(id: &str) -> String {
     format!("{PASSWORD_MARKER}{:016x}", xxh3_64(id.as_bytes()))
 }

@@ -1,5 +1,5 @@
-//! Signed tokens in a simulation: the keys with which members are started, and somebody outside of the cluster who signs as
-//! well. The keys belong to the build. They protect nothing.
+//! JWTs in a simulation: the members' keys, and an external issuer that signs tokens outside the cluster. The keys are
+//! test data compiled into the binary and protect nothing.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -17,16 +17,17 @@ macro_rules! key {
     };
 }
 
-/// What the `HS` methods sign with.
+/// Shared secret for the HMAC methods (`HS256`, `HS384`, `HS512`).
 const SECRET: &[u8] = b"everybody who verifies has it";
 
-/// What nobody trusts.
+/// Secret that no member trusts, used to sign forged tokens.
 const FOREIGN_SECRET: &[u8] = b"somebody else's";
 
-/// A checked plan has a method that members know, and the keys are constants.
+/// Message for `expect` on key operations. They cannot fail: a validated plan names a supported method, and the keys
+/// are constants.
 const FIT: &str = "the keys fit to every method that a plan may name";
 
-/// Private and public key for a method.
+/// Returns the private and the public key for a signing method. HMAC methods have no public key.
 fn keys(method: &str) -> (&'static [u8], Option<&'static [u8]>) {
     match method {
         "ES256" => (key!("p256.key"), Some(key!("p256.pub"))),
@@ -37,7 +38,7 @@ fn keys(method: &str) -> (&'static [u8], Option<&'static [u8]>) {
     }
 }
 
-/// What a member is started with.
+/// Returns the JWT configuration of `member`. A verify-only member gets no private key.
 pub(crate) fn of_member(signed: &SignedTokens, member: u64) -> Jwt {
     let (private, public) = keys(&signed.method);
     let signs = !signed.verify_only.contains(&member);
@@ -45,7 +46,7 @@ pub(crate) fn of_member(signed: &SignedTokens, member: u64) -> Jwt {
     Jwt::new(&signed.method, signs.then_some(private), public, ttl).expect(FIT)
 }
 
-/// What members look at in a token.
+/// JWT claims that members check.
 #[derive(Serialize, Deserialize)]
 struct Claims {
     username: String,
@@ -53,7 +54,7 @@ struct Claims {
     exp: u64,
 }
 
-/// Signs a token with what an AuthStatus told.
+/// Signs a JWT as an external issuer would, based on the auth revision from an AuthStatus response.
 pub(crate) fn issue(signed: &SignedTokens, told: AuthStatus, issue: &Issue) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_secs());
@@ -82,7 +83,8 @@ pub(crate) fn issue(signed: &SignedTokens, told: AuthStatus, issue: &Issue) -> S
     token.expect(FIT)
 }
 
-/// What the token that `call` gave says of itself; none for a simple one.
+/// Decodes the claims of the JWT that `call` returned, without verifying the signature. Returns `None` for a simple
+/// token.
 pub(crate) fn read(call: u64, token: &str, forged: bool) -> Option<Signed> {
     let mut parts = token.split('.');
     let (_, body, _) = (parts.next()?, parts.next()?, parts.next()?);

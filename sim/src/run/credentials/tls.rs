@@ -1,5 +1,5 @@
-//! Certificates of a simulation: the members' own, which names every machine's address, and one for each name that a client may
-//! have. They belong to the build, are good from 2000 to 2100, and protect nothing.
+//! TLS certificates of a simulation: one shared by all members, which lists every machine's address, and one for each
+//! client CN. They are test data compiled into the binary, are valid from 2000 to 2100, and protect nothing.
 
 use gatehouse::platform::{ClientTls, ServerTls, TlsTexts};
 use gatehouse::server::Tls;
@@ -16,7 +16,7 @@ macro_rules! texts {
 
 const FIT: &str = "the build's certificates and keys belong together";
 
-/// What a member is started with.
+/// Returns the TLS configuration that every member uses for client and peer connections.
 pub(crate) fn of_member() -> Tls {
     let texts = texts!("member");
     let server = ServerTls::simulated(texts).expect(FIT);
@@ -27,7 +27,8 @@ pub(crate) fn of_member() -> Tls {
     }
 }
 
-/// What a client connects with whose certificate names `name`, or nobody.
+/// Returns the TLS configuration of a client whose certificate has the CN `name`, or no CN for `None`. Any name other
+/// than `root`, `alice` and `bob` gets the certificate of an unknown user.
 pub(crate) fn of_client(name: Option<&str>) -> ClientTls {
     let texts = match name {
         Some("root") => texts!("root"),

@@ -1,4 +1,4 @@
-//! Strikes disks. Each fault is undone at its end; a member that stopped for it then boots again.
+//! Injects disk faults. When a fault ends, it is undone and a member that stopped because of it is rebooted.
 
 use super::lasting::{on_member, waited};
 use crate::run::cluster::{Cluster, travel};
@@ -7,7 +7,7 @@ use gatehouse_clients::chance::Rng;
 use gatehouse_clients::plan::{DiskOperation, FaultKind};
 use std::time::Duration;
 
-/// Strikes the disk of `member`, waits, undoes; faults of other kinds are none.
+/// Injects a disk fault on `member`, waits for `duration`, then undoes the fault. Other kinds of fault are ignored.
 pub(super) async fn strike(
     cluster: &Cluster,
     kind: &FaultKind,

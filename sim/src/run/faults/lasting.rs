@@ -1,10 +1,10 @@
-//! Faults that last for a while, or for good.
+//! Helpers for faults that are either undone after a duration or stay in effect.
 
 use crate::run::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Does something to a member, and undoes it if it lasts for a while only.
+/// Calls `begin` on a member. If the fault has a duration, waits for it to pass and then calls `end`.
 pub(super) async fn on_member(
     cluster: &Cluster,
     member: u64,
@@ -18,7 +18,7 @@ pub(super) async fn on_member(
     }
 }
 
-/// Waits for the end of a fault; false for one that stays.
+/// Sleeps for the duration of a fault and returns `true`. Returns `false` at once if the fault has no duration.
 pub(super) async fn waited(lasts: Option<Duration>) -> bool {
     match lasts {
         Some(lasts) => {

@@ -1,12 +1,12 @@
-//! Lets single messages between members be lost, late or doubled, which no fault of a link can do: a connection delivers what it
-//! delivers once and in order.
+//! Drops, delays or duplicates individual raft messages. Link faults cannot do this, because a connection delivers data
+//! at most once and in order.
 
 use gatehouse::mail::{Fate, decide};
 use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::MessageFates;
 use std::time::Duration;
 
-/// Has messages share these fates from now on.
+/// Starts dropping, duplicating and delaying raft messages at the given rates.
 pub(super) fn begin(fates: MessageFates, seed: u64) {
     let mut rng = Rng::new(seed, Purpose::Messages);
     decide(Some(Box::new(move |_, _| {

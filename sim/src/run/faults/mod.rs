@@ -1,5 +1,5 @@
-//! Strikes the faults of a plan, each at its time, and undoes those that last for a while. Whom a fault hits and when is
-//! drawn from a generator of its own; what it did is part of the history.
+//! Injects each fault of a plan at its scheduled time, and undoes the faults that have a duration. Every fault has its
+//! own RNG for its target and timing. Its effects are recorded in the history.
 
 mod disk;
 mod lasting;
@@ -15,19 +15,21 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// How often a fault that waits for an election looks whether there was one, milliseconds.
+/// Interval at which a fault that waits for an election polls for a new leader, in milliseconds.
 const LOOK_MS: u64 = 5;
 
-/// Elections after which a cut-off member is joined again though its peers have no leader.
+/// Maximum number of election timeouts that a partition waits for the isolated member's peers to elect a leader.
 const ELECTIONS_MAX: u64 = 20;
 
-/// How long a slow link is open between two bursts, milliseconds: long enough for what was held back to leave.
+/// Time for which a slow link is open between two blocked periods, in milliseconds. It is long enough to flush the
+/// queued messages.
 const OPEN_MS: Span = Span { low: 1, high: 10 };
 
-/// Starts every fault's clock. Ends of faults that are still open are for the healing.
+/// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
+/// `Cluster::heal`.
 pub(crate) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
     let mut rng = Rng::new(world.seed, Purpose::Faults);
-    // Each fault has a stream of its own, so that one fault more or less leaves the others where they were.
+    // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
     let seeds: Vec<u64> = world.plan.faults.iter().map(|_| rng.draw()).collect();
     let faults = seeds.into_iter().enumerate();
     faults
@@ -56,11 +58,11 @@ fn draw(rng: &mut Rng, span: Span) -> Duration {
     Duration::from_millis(rng.between(span.low, span.high))
 }
 
-/// Strikes, waits, undoes. Without a duration the fault stays.
+/// Injects `fault`, waits for `duration`, then undoes the fault. Without a duration, the fault stays in effect.
 async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut Rng) {
     let cluster = &world.cluster;
     let mut who = |members: &Members| match members {
-        // For a client a list is an order; a fault strikes once, and any of them.
+        // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
         Members::Rotate(list) => *rng.pick(list).expect("a checked plan has no empty list"),
         members => world.choose(members, &mut 0, rng),
     };
@@ -207,10 +209,12 @@ fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
     others.filter(|peer| *peer != member).collect()
 }
 
-/// Cuts a member off from its peers, and joins them again once the peers have a leader and `lasts` is over. A time alone
-/// would not do: healed before the election nothing conflicts, and healed long after it the other side has written as many
-/// entries as the cut-off member holds, so that none of them is left over behind the new ones. Other faults may keep the
-/// peers from ever having a leader, so there is an end to the wait.
+/// Partitions a member from its peers, waits until the peers have a leader, and heals the partition `duration` later.
+///
+/// A fixed duration would not produce a conflicting log tail. If the partition heals before the election, no entries
+/// conflict. If it heals long after, the peers have written as many entries as the partitioned member holds, so no
+/// stale entry remains beyond the new ones. The wait for a leader is bounded, because other faults may prevent an
+/// election.
 async fn cut_peers(world: &World, member: u64, lasts: Option<Duration>) {
     let peers = peers(&world.cluster, member);
     let what = describe(&[member], &peers, Direction::Both);
@@ -229,8 +233,10 @@ async fn cut_peers(world: &World, member: u64, lasts: Option<Duration>) {
     }
 }
 
-/// Holds links back in bursts. The network simulator knows one latency for all links, so a slow one is a link that is cut
-/// for the time of a burst and open for a moment, again and again; order is kept, as on one connection it must be.
+/// Simulates slow links by delivering their traffic in bursts.
+///
+/// madsim has a single latency for all links, so each link is repeatedly blocked for `ms` and then opened briefly.
+/// Message order is preserved, as it must be on one connection.
 async fn slow_link(
     world: &World,
     links: Vec<(u64, u64)>,
@@ -271,7 +277,7 @@ fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
     format!("{} {arrow} {}", names(a), names(b))
 }
 
-/// The directed links between two groups.
+/// Returns the directed links from group `a` to group `b`, plus the reverse links for `Direction::Both`.
 fn links(a: &[u64], b: &[u64], direction: Direction) -> impl Iterator<Item = (u64, u64)> {
     let both = direction == Direction::Both;
     a.iter().flat_map(move |a| {

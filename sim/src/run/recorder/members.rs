@@ -1,56 +1,58 @@
-//! Which machines belong to the cluster, as its log says it.
+//! Tracks which machines are members of the cluster, by following the membership changes in the raft log.
 
 use gatehouse::state::{MemberOp, Op};
 use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_madsim::PEER_PORT;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Where other members reach a machine.
+/// Returns the peer URL of a machine.
 pub(crate) fn peer_url(machine: u64) -> String {
     format!("http://10.0.0.{machine}:{PEER_PORT}")
 }
 
-/// Machines and their raft ids: those of the beginning have their number, one that was added a drawn one.
+/// Tracks the raft id and the role of each machine. An initial member's id is its machine number; a member added later
+/// has a random id.
 #[derive(Default)]
 pub(super) struct Members {
+    /// Machine numbers, keyed by raft id.
     machines: BTreeMap<u64, u64>,
-    /// Ids of those that only learn.
+    /// Raft ids of the learners.
     learners: BTreeSet<u64>,
-    /// Ids of those that have been removed.
+    /// Raft ids of the removed members.
     removed: BTreeSet<u64>,
 }
 
 impl Members {
-    /// The machine with this id.
+    /// Returns the number of the machine with this raft id.
     pub(super) fn machine(&self, id: u64) -> Option<u64> {
         self.machines.get(&id).copied()
     }
 
-    /// The id of a machine, if it has ever belonged to the cluster.
+    /// Returns the raft id of a machine, if the machine has ever belonged to the cluster.
     pub(super) fn id_of(&self, machine: u64) -> Option<u64> {
         let mut machines = self.machines.iter();
         let known = machines.find(|(_, known)| **known == machine);
         known.map(|(id, _)| *id)
     }
 
-    /// Whether a machine is a member with a vote.
+    /// Whether a machine is a voting member.
     pub(super) fn votes(&self, machine: u64) -> bool {
         let is_voteless = |id| self.learners.contains(&id) || self.removed.contains(&id);
         self.id_of(machine).is_some_and(|id| !is_voteless(id))
     }
 
-    /// Whether a machine is a member without a vote.
+    /// Whether a machine is a learner that has not been removed.
     pub(super) fn is_learner(&self, machine: u64) -> bool {
         let id = self.id_of(machine);
         id.is_some_and(|id| self.learners.contains(&id) && !self.removed.contains(&id))
     }
 
-    /// A machine runs as the member with this id.
+    /// Records that `machine` started as the member with raft id `id`.
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
     }
 
-    /// Takes note of a change that was made. Every member tells of it, some of them late.
+    /// Records a successfully applied membership change. Every member reports the same change, and some report it late.
     pub(super) fn applied(&mut self, op: &Op) {
         let Op::Member(op) = op else { return };
         match op {

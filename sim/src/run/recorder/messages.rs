@@ -1,8 +1,9 @@
-//! What members said to each other, and what became of it. The trace hash covers none of this, and a run that keeps no messages is
-//! the same run.
+//! Records the raft messages between members and whether they were delivered. The trace hash does not cover them, and
+//! recording them does not affect the run.
 //!
-//! That a message arrived is seen; that it was lost is not, and shows only in the end. The reason is then the first hindrance that
-//! it met: a connection survives one for as long as [`PATIENCE`], so that what was sent shortly before is lost with it.
+//! Arrival is observed directly, but loss can be inferred only at the end of the run. A loss is attributed to the first
+//! outage that the message encountered. A connection survives an outage for up to [`PATIENCE`], so a message sent
+//! shortly before the outage can be lost with the connection.
 
 use super::members::Members;
 use gatehouse::mail::{Fate, Letter};
@@ -11,48 +12,50 @@ use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Messages that a run keeps, the newest ones: those of an hour of a calm cluster, and about 50 megabytes of memory.
+/// Maximum number of raft messages kept per run; the oldest are evicted. This covers an hour of a fault-free cluster
+/// and takes about 50 megabytes of memory.
 const MESSAGES_MAX: usize = 500_000;
 
-/// Groups of like messages that one event tells of: no line of a history is to be too long for a reader of the file.
+/// Maximum number of groups of identical messages in one history event. It keeps each line of a history file within the
+/// reader's length limit.
 const GROUPS_PER_EVENT: usize = 500;
 
-/// After so much silence, both ends of a connection give it up.
+/// Time without traffic after which both ends close a peer connection.
 const PATIENCE: Duration = PEER_KEEPALIVE
     .interval
     .saturating_add(PEER_KEEPALIVE.timeout);
 
-/// What keeps messages from arriving. Members are machines, from 1.
+/// A condition that prevents the delivery of raft messages. Members are identified by machine number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Hindrance {
-    /// Nothing passes from one to the other.
+    /// The link from the first member to the second is blocked.
     Cut(u64, u64),
-    /// Nothing passes to or from one.
+    /// All traffic to and from the member is blocked.
     Isolated(u64),
-    /// One is down or frozen.
+    /// The member is down or paused.
     Away(u64),
 }
 
-/// The messages of a run, and all that kept some of them from arriving.
+/// Log of the raft messages of a run and of the outages that may have prevented their delivery.
 #[derive(Default)]
 pub(super) struct Messages {
     sent: VecDeque<Sent>,
-    /// How many older ones have been left out.
+    /// Number of old messages evicted from `sent`.
     left_out: u64,
-    /// From when to when each hindrance was there, in order. The last one may have no end yet.
+    /// Start and end times of each outage in microseconds, in chronological order. The last interval may still be open.
     hindrances: BTreeMap<Hindrance, Vec<(u64, Option<u64>)>>,
 }
 
 struct Sent {
     at_us: u64,
     arrived_us: Option<u64>,
-    /// Whether it was lost by itself, and no connection ever saw it.
+    /// Whether a message fault dropped the message before it reached a connection.
     is_lost: bool,
     letter: Letter,
 }
 
 impl Messages {
-    /// A member sends a message; gives its number.
+    /// Records that a member sends a raft message, and returns the message's sequence number.
     pub(super) fn sent(&mut self, at_us: u64, letter: Letter, fate: Fate) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
             self.sent.pop_front();
@@ -67,17 +70,17 @@ impl Messages {
         self.left_out + self.sent.len() as u64 - 1
     }
 
-    /// A message is where it was sent to.
+    /// Records that the raft message with this sequence number has arrived.
     pub(super) fn arrived(&mut self, at_us: u64, number: u64) {
         let place = number.checked_sub(self.left_out);
         let place = place.and_then(|place| usize::try_from(place).ok());
         if let Some(sent) = place.and_then(|place| self.sent.get_mut(place)) {
-            // Of one that was doubled, the first counts.
+            // For a duplicated message, only the first arrival counts.
             sent.arrived_us.get_or_insert(at_us);
         }
     }
 
-    /// Something begins to keep messages from arriving.
+    /// Records the start of an outage, unless the outage is already active.
     pub(super) fn hinder(&mut self, at_us: u64, what: Hindrance) {
         let times = self.hindrances.entry(what).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
@@ -85,7 +88,7 @@ impl Messages {
         }
     }
 
-    /// It does so no more.
+    /// Records the end of an outage, if the outage is active.
     pub(super) fn free(&mut self, at_us: u64, what: Hindrance) {
         let last = self.hindrances.get_mut(&what).and_then(|it| it.last_mut());
         if let Some((_, end)) = last {
@@ -93,17 +96,19 @@ impl Messages {
         }
     }
 
-    /// The events that tell of it all: one at least, which says that messages were watched.
+    /// Converts the message log to history events. There is always at least one event, which shows that messages were
+    /// recorded.
     pub(super) fn tell(&self, end_us: u64, members: &Members) -> Vec<What> {
         let mut groups: Vec<record::Messages> = Vec::new();
         let mut known = BTreeMap::new();
         for sent in &self.sent {
             let letter = &sent.letter;
-            // That a heartbeat was answered is what everybody expects, and half of what is said in a calm cluster.
+            // Omit delivered heartbeat responses: they carry no information and are half of a fault-free cluster's
+            // traffic.
             if letter.kind == "heartbeat-resp" && sent.arrived_us.is_some() {
                 continue;
             }
-            // One that never came into the cluster is nobody in the history.
+            // A node that never joined the cluster has no member number in the history.
             let machines = (members.machine(letter.from), members.machine(letter.to));
             let (Some(from), Some(to)) = machines else {
                 continue;
@@ -157,12 +162,12 @@ impl Messages {
         match met.min_by_key(|(since, _)| *since) {
             Some((_, reason)) => MessageEnd::Lost(reason.into()),
             None if given_up > end_us => MessageEnd::Open,
-            // After a hindrance, two members take a while to find each other again.
+            // After an outage, two members need some time to reconnect.
             None => MessageEnd::Lost("no connection".into()),
         }
     }
 
-    /// From when on a hindrance is met by what is sent at `at_us`.
+    /// Returns the earliest time at or after `at_us` at which the outage is active, if there is one.
     fn since(&self, what: Hindrance, at_us: u64) -> Option<u64> {
         let times = self.hindrances.get(&what)?;
         let over = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
@@ -186,7 +191,7 @@ mod tests {
         }
     }
 
-    /// What becomes of a message from n1 to n2 at 5 s that never arrives, in a run of a minute.
+    /// Returns the outcome of an undelivered message from n1 to n2, sent 5 s into a 60 s run with the given outages.
     fn lost(hindrances: &[(Hindrance, u64, u64)]) -> MessageEnd {
         let mut messages = Messages::default();
         for (what, begin, end) in hindrances {
@@ -197,7 +202,7 @@ mod tests {
         messages.end(&messages.sent[0], (1, 2), 60_000_000)
     }
 
-    /// What hindered messages, and what is told of it.
+    /// Test case: outages with their start and end times, and the expected reason for the loss.
     type Row = (&'static [(Hindrance, u64, u64)], &'static str);
 
     #[test]
@@ -208,10 +213,10 @@ mod tests {
             (&[(Cut(1, 2), 4_000_000, 6_000_000)], "partition"),
             (&[(Cut(2, 1), 4_000_000, 6_000_000)], "partition"),
             (&[(Isolated(2), 4_000_000, 6_000_000)], "partition"),
-            // The connection broke with it on the way.
+            // The link was cut while the message was in flight.
             (&[(Cut(1, 2), 6_400_000, 9_000_000)], "partition"),
             (&[(Cut(1, 2), 6_600_000, 9_000_000)], "no connection"),
-            // It was over, or hit others.
+            // The outage had already ended, or affected other members.
             (&[(Cut(1, 2), 3_000_000, 4_000_000)], "no connection"),
             (&[(Cut(1, 3), 4_000_000, 6_000_000)], "no connection"),
             (&[(Away(2), 4_000_000, 6_000_000)], "receiver away"),

@@ -1,5 +1,6 @@
-//! Writes the history of a run while it happens: what clients do, what members report, what faults strike. It also
-//! feeds the trace hash, and knows who leads. It never waits and never draws: recording must not change a run.
+//! Records the history of a run as it happens: client calls, events reported by members, and injected faults. The
+//! recorder also feeds the trace hash and tracks the current leader. It never waits or uses an RNG, because recording
+//! must not affect the run.
 
 mod members;
 mod messages;
@@ -27,92 +28,96 @@ use std::time::Duration;
 use trace::Trace;
 use votes::Votes;
 
-/// Most events of one run: those of more than a million calls, and about a gigabyte of memory. Beyond it the run is cut
-/// short as undecided, so that neither memory nor the judge drowns. A file takes more than that.
+/// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
+///
+/// Further events are dropped and the verdict is "undecided", which bounds memory use and the checker's work. The limit
+/// for history files is higher.
 pub(crate) const EVENTS_MAX: usize = 6_000_000;
 
 const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
-/// Records one run; clones share the record.
+/// Handle for recording the events of one run. Clones share the same record.
 #[derive(Clone, Default)]
 pub(crate) struct Recorder(Arc<Mutex<Record>>);
 
-/// What was recorded. It outlives the run, so that a run that ends in a panic leaves its history.
+/// Data recorded during a run. It outlives the simulation, so that a run that panics still has a history.
 #[derive(Default)]
 pub(crate) struct Record {
-    /// What happened.
+    /// Events of the history, in order.
     pub(crate) events: Vec<Event>,
-    /// The hash over it.
+    /// Running trace hash of the run.
     pub(crate) trace: Trace,
-    /// Number of the last call.
+    /// Number of calls so far, which is also the number of the latest call.
     pub(crate) calls: u64,
     /// Virtual time of the last event.
     pub(crate) elapsed: Duration,
-    /// Whether there were more than [`EVENTS_MAX`] events.
+    /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
-    /// Steps that did not do what their scenario expects, in one sentence each, with the call.
+    /// Call number and message for each step whose outcome differed from the scenario's expectation.
     pub(crate) unmet: Vec<(u64, String)>,
-    /// Members that stopped although nobody stopped them, with what they said.
+    /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) stopped: Vec<(u64, StopReason, String)>,
-    /// How members have voted.
+    /// Raft votes cast by the members.
     pub(crate) votes: Votes,
-    /// Calls of which members make several: by their numbers, the client and its token.
+    /// Client name and token of each lock or election call, keyed by call number. A member executes such a call as
+    /// several steps.
     asked: BTreeMap<u64, (Text, Option<u64>)>,
-    /// Who belongs to the cluster.
+    /// Current cluster membership.
     members: Members,
-    /// What they said to each other, if that is kept.
+    /// Raft messages between members, or `None` if they are not recorded.
     messages: Option<Messages>,
-    /// Term and number of the last member that became leader.
+    /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
 }
 
 impl Recorder {
     fn record(&self) -> MutexGuard<'_, Record> {
-        // A panic elsewhere on the thread cannot leave the record half written: every change is one push.
+        // Ignore poisoning: every change is a single push, so a panic cannot leave the record half written.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on keeps the lines of the trace.
+    /// Starts keeping a text line for every input to the trace hash.
     pub(crate) fn keep_trace(&self) {
         self.record().trace.keep();
     }
 
-    /// Has messages between members kept.
+    /// Enables the recording of raft messages between members.
     pub(crate) fn keep_messages(&self) {
         self.record().messages = Some(Messages::default());
     }
 
-    /// Begins to watch the members of the simulation that runs on this thread, if their messages are to be kept.
+    /// Registers this recorder as the raft message observer of the current thread's simulation, if messages are being
+    /// recorded.
     pub(crate) fn watch_mail(&self) {
         let is_kept = self.record().messages.is_some();
         mail::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn Onlooker>));
     }
 
-    /// Something begins to keep messages from arriving.
+    /// Records that a partition or outage starts to block raft messages.
     pub(crate) fn hinder(&self, what: Hindrance) {
         if let Some(messages) = &mut self.record().messages {
             messages.hinder(now(), what);
         }
     }
 
-    /// It does so no more.
+    /// Records that a partition or outage no longer blocks raft messages.
     pub(crate) fn free(&self, what: Hindrance) {
         if let Some(messages) = &mut self.record().messages {
             messages.free(now(), what);
         }
     }
 
-    /// Takes the record out, leaving an empty one.
+    /// Returns the recorded data and leaves an empty record in its place.
     pub(crate) fn take(&self) -> Record {
         std::mem::take(&mut *self.record())
     }
 
-    /// Takes note of what happens now.
+    /// Records an event at the current virtual time.
     pub(crate) fn event(&self, what: What) {
         self.record().push(what);
     }
 
-    /// A client sends a call; gives its number.
+    /// Records that a client sends a call, and returns the number assigned to the call.
     pub(crate) fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
         let mut record = self.record();
         record.calls += 1;
@@ -130,46 +135,46 @@ impl Recorder {
         call
     }
 
-    /// The schedule did something.
+    /// Logs a fault and records its description in the history.
     pub(crate) fn fault(&self, what: impl Into<String>) {
         let what = what.into();
-        // The name under which people filter the log, wherever this module stands.
+        // Users filter the log by this target, so it must not depend on the module's path.
         tracing::info!(target: "gatehouse_sim::recorder", fault = %what);
         self.event(What::Fault { what });
     }
 
-    /// A step did not do what its scenario expects.
+    /// Records that the outcome of `call` differed from the scenario's expectation.
     pub(crate) fn unmet(&self, call: u64, sentence: String) {
         self.record().unmet.push((call, sentence));
     }
 
-    /// A member stopped although nobody stopped it.
+    /// Records that a member stopped unexpectedly.
     pub(crate) fn stopped(&self, member: u64, stop: StopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
         self.record().stopped.push((member, stop, cause));
     }
 
-    /// The last member that became leader, if it has not given up since.
+    /// Returns the member that most recently became leader, unless it has stepped down since.
     pub(crate) fn leader(&self) -> Option<u64> {
         self.record().leader.map(|(_, member)| member)
     }
 
-    /// The id under which members know a machine; `None` if it never belonged to the cluster.
+    /// Returns the raft id of a machine, or `None` if the machine never belonged to the cluster.
     pub(crate) fn raft_id(&self, machine: u64) -> Option<u64> {
         self.record().members.id_of(machine)
     }
 
-    /// Whether a machine is a member of the cluster, with a vote.
+    /// Whether a machine is a voting member of the cluster.
     pub(crate) fn votes(&self, machine: u64) -> bool {
         self.record().members.votes(machine)
     }
 
-    /// Whether a machine is a member of the cluster, without a vote.
+    /// Whether a machine is a learner (a non-voting member) of the cluster.
     pub(crate) fn is_learner(&self, machine: u64) -> bool {
         self.record().members.is_learner(machine)
     }
 
-    /// The applied index that a machine has reported last.
+    /// Returns the applied index that a machine last reported, or 0 if it has reported none.
     pub(crate) fn applied_index(&self, machine: u64) -> u64 {
         let record = self.record();
         let mut events = record.events.iter().rev();
@@ -182,7 +187,7 @@ impl Recorder {
         index.unwrap_or(0)
     }
 
-    /// Takes note of facts that stand in no event: they go into the trace hash alone.
+    /// Adds numbers to the trace hash without recording an event in the history.
     pub(crate) fn facts(&self, facts: &[u64]) {
         let mut record = self.record();
         for fact in facts {
@@ -190,7 +195,7 @@ impl Recorder {
         }
     }
 
-    /// An observer that records what member `member` reports.
+    /// Returns an observer that records the events reported by `member`.
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
         Arc::new(Watch {
             member,
@@ -214,7 +219,7 @@ impl Record {
         });
     }
 
-    /// The history of what was recorded.
+    /// Converts the recorded events and raft messages into a history.
     pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
         let told = self.messages.take();
@@ -242,12 +247,12 @@ impl Onlooker for Recorder {
     }
 }
 
-/// Virtual time since the start of the run, microseconds.
+/// Returns the virtual time since the start of the run, in microseconds.
 fn now() -> u64 {
     micros(TimeHandle::current().elapsed())
 }
 
-/// Virtual time since the start of the run, and messages sent so far.
+/// Returns the virtual time since the start of the run and the number of network messages sent so far.
 fn moment() -> (Duration, u64) {
     (
         TimeHandle::current().elapsed(),
@@ -263,7 +268,7 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).expect("a run ends centuries before its time overflows")
 }
 
-/// Records what one member reports.
+/// Observer that records the events reported by one member.
 struct Watch {
     member: u64,
     recorder: Recorder,
@@ -356,7 +361,8 @@ impl Observer for Watch {
     }
 }
 
-/// What a member reports of its log and of snapshots.
+/// Converts a member's report about its log, a snapshot or a corruption check to a history event. Returns `None` for
+/// other reports.
 fn of_store(member: u64, event: &Observed<'_>, members: &Members) -> Option<What> {
     Some(match *event {
         Observed::TailRemoved { first, last } => What::Fault {
@@ -428,9 +434,10 @@ impl Record {
     }
 }
 
-/// The call that a member names; none for a call that is not ours.
+/// Parses the call id that a member reports into a call number. Returns `None` for an id that no simulated client
+/// assigned.
 fn number(call: &str) -> Option<u64> {
-    // Renewals on one keep-alive stream have the ids `FIRST/POSITION`, and consecutive numbers.
+    // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
     first
         .parse::<u64>()
@@ -453,7 +460,7 @@ fn decision(applied: &state::Applied) -> Text {
     }
 }
 
-/// What the cluster itself makes the oldest revision.
+/// Returns the target revision if `command` is an automatic compaction.
 fn compacted(command: &Command) -> Option<u32> {
     match command {
         Command {
@@ -465,7 +472,7 @@ fn compacted(command: &Command) -> Option<u32> {
     }
 }
 
-/// The name that the operation has in plans and histories.
+/// Returns the name of the command's operation, as used in plans and histories.
 fn kind(command: &Command) -> &'static str {
     match &command.op {
         state::Op::Compact(_) if command.caller == Caller::INTERNAL => "auto-compact",
@@ -506,7 +513,7 @@ fn kind(command: &Command) -> &'static str {
     }
 }
 
-/// The lease that an entry of the cluster's own ends.
+/// Returns the lease that `op` expires, if `op` is a lease expiry.
 fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     match op {
         state::Op::LeaseExpire(lease, renewed_index) => Some(Box::new(LeaseNote {
@@ -517,7 +524,7 @@ fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     }
 }
 
-/// The tokens that an entry of the cluster's own names.
+/// Returns the tokens that a token refresh or expiry refers to. The list is empty for other operations.
 fn tokens(op: &state::Op) -> Vec<TokenNote> {
     let note = |key: &TokenKey, refresh_count| TokenNote {
         login_index: key.index,

@@ -1,5 +1,6 @@
-//! What a member does for a client's lock or election, in the words of histories. Each step is decided like the same call by the client, so
-//! it stands in the history as one: of a client of its own, who hears no answer.
+//! Records the steps that a member proposes on behalf of a client's lock or election call. Each step is authorised like
+//! the same call from that client. The history therefore shows it as a call by a separate pseudo-client, with an
+//! unknown outcome.
 
 use super::{Record, number};
 use gatehouse::state;
@@ -7,10 +8,10 @@ use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
 use gatehouse_judge::text::Text;
 
 impl Record {
-    /// `member` proposes `op` for the client that has asked for a lock with call `of`.
+    /// Records that `member` proposes `op` as one step of the lock or election call `call_id`.
     pub(super) fn step(&mut self, member: u64, of: &str, request_id: u64, op: &state::Op) {
         let asked = number(of).and_then(|of| self.asked.get(&of).cloned());
-        // What cannot be told is an entry without a call, which the judge reports.
+        // A step that cannot be recorded leaves a log entry without a call, which the checker reports.
         let (Some((client, token)), Some(op)) = (asked, told(op)) else {
             return;
         };
@@ -87,7 +88,7 @@ fn deletion(delete: &state::DeleteRange) -> Op {
     }
 }
 
-/// A comparison that histories have a word for.
+/// Converts a transaction comparison to its history form. Returns `None` if histories cannot represent it.
 fn compare(compare: &state::Compare) -> Option<Compare> {
     let equals = match &compare.operand {
         state::Operand::Version(version) => Operand::Version(*version),

@@ -1,22 +1,22 @@
-//! Why a member stopped by itself, as far as the verdict depends on it.
+//! Classifies the error with which a member stopped, as far as the verdict depends on it.
 
 use gatehouse::node::MemberError;
 use gatehouse::server::ServerError;
 use gatehouse::storage::StorageError;
 
-/// A member's reason.
+/// Category of the error with which a member stopped on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopReason {
-    /// Its disk gave an error.
+    /// The member's disk returned an I/O error.
     Disk,
-    /// What its disk holds contradicts itself, or what the others know of it.
+    /// The member's store is corrupt, or inconsistent with what its peers know about it.
     Store,
-    /// Anything else.
+    /// Any error that is not caused by the disk or the store.
     Other,
 }
 
 impl StopReason {
-    /// The reason in an error.
+    /// Classifies a server error.
     pub(crate) fn of(error: &ServerError) -> StopReason {
         match error {
             ServerError::Member(MemberError::Disk(_)) => StopReason::Disk,

@@ -1,35 +1,35 @@
-//! The trace hash: one number for everything that happened in a run. The same build, plan and seed must give the same
-//! number in another process, with any log level, next to any number of other runs; if not, the run was not
-//! deterministic.
+//! The trace hash, a single number that covers everything that happened in a run. The same build, plan and seed must
+//! produce the same hash in any process, at any log level, and alongside any number of other runs. Otherwise the run is
+//! not deterministic.
 //!
-//! Hashed are the events of the history and what is not in it (published views, message counts at each event, the state
-//! of the disks, the generator at the end), each with its virtual time in nanoseconds: a difference in any draw, message
-//! or disk operation moves a time soon after. The log plays no part.
+//! The hash covers the history's events, each with its virtual time in nanoseconds, and some data that is not in the
+//! history: published views, the message count at each event, disk counters and the final state of the RNG. Any
+//! difference in a random value, message or disk operation soon shifts a timestamp. Log output is not hashed.
 
 use serde::Serialize;
 use std::io;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// A running hash over events.
+/// Running hash over the events of a run, used to detect nondeterminism.
 #[derive(Clone, Default)]
 pub(crate) struct Trace {
     hash: Xxh3Default,
-    /// What was noted, a line each, if somebody wants to see where two traces part.
+    /// One text line per hashed input, kept on request to find where two traces diverge.
     lines: Option<Vec<String>>,
 }
 
 impl Trace {
-    /// From now on keeps what is noted.
+    /// Starts keeping a text line for every hashed input.
     pub(crate) fn keep(&mut self) {
         self.lines = Some(Vec::new());
     }
 
-    /// What was noted since [`Trace::keep`].
+    /// Removes and returns the lines collected since [`Trace::keep`] was called.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
         self.lines.take().unwrap_or_default()
     }
 
-    /// Takes note of `what`, which happened at `nanos` of virtual time, when `messages` had been sent.
+    /// Hashes the event `what` together with its virtual time `nanos` and the number of `messages` sent before it.
     pub(crate) fn note(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
         self.hash.update(&nanos.to_le_bytes());
         self.hash.update(&messages.to_le_bytes());
@@ -41,7 +41,7 @@ impl Trace {
             .expect("events have string keys and a hash takes all bytes");
     }
 
-    /// Takes note of a number.
+    /// Adds a number to the hash.
     pub(crate) fn number(&mut self, number: u64) {
         self.hash.update(&number.to_le_bytes());
         if let Some(lines) = &mut self.lines {
@@ -49,7 +49,7 @@ impl Trace {
         }
     }
 
-    /// The hash of all that was noted.
+    /// Returns the hash of all inputs so far.
     pub(crate) fn digest(&self) -> u64 {
         self.hash.digest()
     }

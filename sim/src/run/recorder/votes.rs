@@ -1,15 +1,15 @@
-//! Votes must survive a power cut (P11). A member that forgets one can vote twice in a term, but two leaders come of that so seldom
-//! that no search would see them.
+//! Checks that raft votes survive a power cut (property P11). A member that loses its vote can vote twice in one term,
+//! but this produces two leaders too rarely for random testing to find, so the vote is checked directly.
 
 use gatehouse_judge::words::seconds;
 use std::collections::BTreeMap;
 
-/// The newest vote of each member.
+/// Tracks the latest raft vote of each member, to detect votes that are lost across a restart.
 #[derive(Default)]
 pub(crate) struct Votes {
-    /// Term and candidate, by member.
+    /// Term and candidate of the latest vote, keyed by member.
     sent: BTreeMap<u64, (u64, u64)>,
-    /// The first vote that a member had forgotten when it started, in one sentence.
+    /// Description of the first vote that was missing from a member's disk after a restart.
     pub(crate) forgotten: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Bodies of requests, which end: by themselves, by their length, or by the time they take.
+//! Reads HTTP request bodies with a size limit and a timeout.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -7,17 +7,18 @@ use hyper::body::Body as _;
 use std::time::Duration;
 use tonic::Status;
 
-/// How long a body may take to arrive.
+/// Maximum time to receive a complete request body.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Longest body where requests may be as long as that: base64 makes four bytes of three, and there are names around them.
+/// Returns the maximum JSON body size for a given maximum request size. It allows for base64, which turns three bytes
+/// into four, and for field names.
 pub(super) fn bytes_max(request_bytes_max: usize) -> usize {
     request_bytes_max.saturating_mul(2).saturating_add(64 << 10)
 }
 
-/// All of a body.
+/// Reads a complete body of at most `bytes_max` bytes, within the read timeout.
 pub(in crate::api::http) async fn whole(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
-    // Whoever announces too much is told before it is sent.
+    // If the declared length is too large, reject the request before the body is sent.
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(long(bytes_max));
     }
@@ -32,7 +33,7 @@ pub(in crate::api::http) async fn whole(body: Body, bytes_max: usize) -> Result<
     Ok(body.to_bytes())
 }
 
-/// A body, or one message of a stream, that is too long.
+/// Returns the error for a body, or a single message of a stream, that exceeds `bytes_max`.
 pub(super) fn long(bytes_max: usize) -> Status {
     Status::resource_exhausted(format!("the body is longer than {bytes_max} bytes"))
 }

@@ -1,4 +1,4 @@
-//! One call on its way to its service.
+//! A gateway request that is ready to be forwarded to a gRPC service.
 
 use super::codec::Messages;
 use axum::Router;
@@ -9,13 +9,13 @@ use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request};
 
-/// What goes along with a call under its own name.
+/// HTTP headers that are forwarded as gRPC metadata under the same name.
 const HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
 
-/// What stands before the name of anything else that is to go along.
+/// Prefix that marks any other HTTP header for forwarding as gRPC metadata. The prefix is removed.
 const PREFIX: &str = "grpc-metadata-";
 
-/// What is called, where, and by whom.
+/// A gateway request to forward: the gRPC method, the services that implement it, and the client's metadata.
 pub(super) struct Call {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
@@ -24,7 +24,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// `headers` are those of the request over HTTP.
+    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`.
     pub(super) fn new(
         method: MethodDescriptor,
         services: Router,
@@ -49,7 +49,8 @@ impl Call {
         }
     }
 
-    /// What speaks to the services, the request, where on them it goes, and how messages are written.
+    /// Returns the parts needed to send `message`: an in-process gRPC client, the request, the method's path and the
+    /// codec.
     pub(super) fn sending<M>(
         self,
         message: M,
@@ -57,7 +58,7 @@ impl Call {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (
-            // No answer that a service gives is too long.
+            // Responses come from the member's own services, so their size is not limited.
             Grpc::new(self.services).max_decoding_message_size(usize::MAX),
             Request::from_parts(self.metadata, Extensions::default(), message),
             path.parse().expect("names are a path"),

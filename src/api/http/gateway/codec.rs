@@ -1,4 +1,4 @@
-//! A call's messages: as the services take them, and as JSON. What JSON of messages looks like is `prost-reflect`'s business.
+//! Converts gateway messages between JSON and protobuf. The JSON mapping is that of `prost-reflect`.
 
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
@@ -7,8 +7,8 @@ use serde_json::Value;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-/// Reads the message in a body; an empty body is an empty one. As in etcd, unknown fields are passed over, and so is what stands
-/// behind the message. Nesting has serde_json's limit.
+/// Decodes a JSON body into a message. An empty body yields an empty message. As in etcd, unknown fields and any data
+/// after the message are ignored. Nesting depth is limited by `serde_json`.
 pub(super) fn from_json(kind: MessageDescriptor, body: &[u8]) -> Result<DynamicMessage, Status> {
     if body.trim_ascii().is_empty() {
         return Ok(DynamicMessage::new(kind));
@@ -20,8 +20,8 @@ pub(super) fn from_json(kind: MessageDescriptor, body: &[u8]) -> Result<DynamicM
     known_fields(kind, body).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// The message without the fields that it does not have. `prost-reflect` could pass over them by itself, and would then also take a
-/// misspelt name of a value for the first one: `WRITEONLY` would be a right to read.
+/// Decodes a JSON body after removing unknown fields. `prost-reflect` can skip unknown fields itself, but it then also
+/// maps a misspelt enum name to the first value: `WRITEONLY` would become a read permission.
 fn known_fields(kind: MessageDescriptor, body: &[u8]) -> serde_json::Result<DynamicMessage> {
     let mut values = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
     let mut json = values.next().transpose()?.unwrap_or_default();
@@ -52,7 +52,7 @@ fn forget_unknown(json: &mut Value, kind: &MessageDescriptor) {
     }
 }
 
-/// Appends the message to `text`.
+/// Appends the JSON encoding of `message` to `text`.
 pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<(), Status> {
     let names = SerializeOptions::new().use_proto_field_name(true);
     let mut json = serde_json::Serializer::new(text);
@@ -60,10 +60,10 @@ pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<()
     written.map_err(|error| Status::internal(error.to_string()))
 }
 
-/// A request, or why there is none where one should be.
+/// An item of the request stream: a decoded request, or the error that prevented decoding it.
 pub(super) type Sent = Result<DynamicMessage, Status>;
 
-/// Writes a call's requests and reads its answers.
+/// tonic codec that encodes the requests and decodes the responses of one RPC as dynamic messages.
 #[derive(Clone)]
 pub(super) struct Messages {
     answer: MessageDescriptor,

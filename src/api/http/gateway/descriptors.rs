@@ -1,21 +1,21 @@
-//! What messages and services look like: `proto/` in a form that can be asked.
+//! Protobuf descriptors of the messages and services in `proto/`, for reflection at run time.
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use std::sync::LazyLock;
 
-/// Read when the first request needs it, and the same for every member of a process.
+/// Descriptor pool of all services. It is decoded on first use and shared by all members in the process.
 static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let services = include_bytes!("../../../pb/services.bin");
     DescriptorPool::decode(services.as_slice()).expect("written by `gatehouse-proto-gen`")
 });
 
-/// A call of a service.
+/// Returns the descriptor of the RPC `name` of `service`.
 pub(super) fn method(service: &str, name: &str) -> Option<MethodDescriptor> {
     let service = POOL.get_service_by_name(service)?;
     service.methods().find(|method| method.name() == name)
 }
 
-/// Every call.
+/// Returns the descriptors of all RPCs of all services.
 #[cfg(test)]
 pub(super) fn methods() -> impl Iterator<Item = MethodDescriptor> {
     let services: Vec<_> = POOL.services().collect();

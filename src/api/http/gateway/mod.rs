@@ -1,6 +1,7 @@
-//! etcd's calls as JSON, for programs that speak no gRPC: `POST /v3/kv/range`, and so on. A body becomes the call's message, which
-//! goes to the services of [`crate::api::grpc`] as if it had come over the network; what they answer becomes JSON. So each call has
-//! one implementation and one answer.
+//! The JSON gateway: etcd's RPCs over plain HTTP, such as `POST /v3/kv/range`.
+//!
+//! The request body is decoded into the RPC's protobuf message and passed to the services of [`crate::api::grpc`], as
+//! if it had arrived over the network. The response is encoded as JSON. Each RPC therefore has a single implementation.
 
 pub(super) mod body;
 mod call;
@@ -26,14 +27,14 @@ use http::{Method, StatusCode};
 use made::made;
 use std::sync::Arc;
 
-/// Where calls go.
+/// State of the JSON gateway: the API and the gRPC services that requests are forwarded to.
 #[derive(Clone)]
 struct Gateway {
     api: Arc<Api>,
     services: Router,
 }
 
-/// Answers with `services`.
+/// Builds the gateway's routes, which forward requests to the gRPC `services`.
 pub(super) fn routes(api: Arc<Api>, services: Router) -> Router {
     Router::new()
         .route("/v3/{*call}", any(answer))

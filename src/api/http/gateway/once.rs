@@ -1,4 +1,4 @@
-//! Calls with one answer.
+//! Gateway calls to unary RPCs.
 
 use super::body;
 use super::call::Call;
@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::header::CONTENT_TYPE;
 use tonic::Status;
 
-/// Makes the call.
+/// Executes a unary call and returns its result or error as a JSON response.
 pub(super) async fn answer(call: Call, body: Body) -> Response {
     match made(call, body).await {
         Ok(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),

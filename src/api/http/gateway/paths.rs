@@ -1,9 +1,9 @@
-//! Which call a path stands for: etcd's paths, below `/v3/`.
+//! Maps the gateway's URL paths below `/v3/` to RPCs. The paths are the same as in etcd.
 
 use super::descriptors;
 use prost_reflect::MethodDescriptor;
 
-/// A path, its service, and the call's name there.
+/// A gateway route: URL path, gRPC service name and method name.
 type Row = (&'static str, &'static str, &'static str);
 
 const KV: &str = "etcdserverpb.KV";
@@ -70,7 +70,7 @@ const PATHS: &[Row] = &[
     ("election/resign", ELECTION, "Resign"),
 ];
 
-/// The call at `path`.
+/// Returns the descriptor of the RPC that is served at `path`.
 pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
     let (_, service, name) = PATHS.iter().find(|(own, ..)| *own == path)?;
     descriptors::method(service, name)
@@ -92,7 +92,7 @@ mod tests {
             .collect();
         let all = descriptors::methods().map(|method| method.full_name().to_owned());
         let missing: Vec<String> = all.filter(|name| !known.contains(name)).collect();
-        // etcd has no path for it.
+        // etcd has no gateway path for `RangeStream`.
         assert_eq!(missing, ["etcdserverpb.KV.RangeStream"]);
     }
 }

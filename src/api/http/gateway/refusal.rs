@@ -1,4 +1,5 @@
-//! A refused call over HTTP. Clients in use read the fields of one release of etcd or of another, so that both stand there.
+//! JSON error responses of the gateway. The field names differ between etcd releases and existing clients rely on both
+//! sets, so both are included.
 
 use crate::api::grpc::http_status;
 use crate::api::http::answer::json;
@@ -6,7 +7,7 @@ use axum::response::Response;
 use serde_json::{Value, json};
 use tonic::Status;
 
-/// The answer to a refused call.
+/// Builds the error response for a failed unary call.
 pub(in crate::api::http) fn refusal(status: &Status) -> Response {
     let body = json!({
         "error": status.message(),
@@ -17,12 +18,12 @@ pub(in crate::api::http) fn refusal(status: &Status) -> Response {
     json(http_status(status), &body)
 }
 
-/// The same where a stream would have begun.
+/// Builds the error response for a streaming call that failed before its first message.
 pub(super) fn refused_stream(status: &Status) -> Response {
     json(http_status(status), &last_line(status))
 }
 
-/// What ends a stream that was refused.
+/// Returns the JSON object that is sent as the last line of a failed stream.
 pub(super) fn last_line(status: &Status) -> Value {
     let (code, http) = (i32::from(status.code()), http_status(status));
     json!({

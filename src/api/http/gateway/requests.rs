@@ -1,4 +1,5 @@
-//! The requests of a stream: one JSON object after the other in a body that may take as long as the stream does.
+//! Reads the requests of a client-streaming call: consecutive JSON objects in a body that may stay open as long as the
+//! stream.
 
 use super::body::long;
 use super::codec::from_json;
@@ -8,7 +9,7 @@ use futures_util::StreamExt as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::Status;
 
-/// What is left to read of them.
+/// Incremental reader of the JSON requests in a streaming HTTP body.
 pub(super) struct Requests {
     kind: MessageDescriptor,
     body: BodyDataStream,
@@ -26,7 +27,7 @@ impl Requests {
         }
     }
 
-    /// The next one; `None` at the end.
+    /// Returns the next request, or `None` at the end of the body.
     pub(super) async fn next(&mut self) -> Result<Option<DynamicMessage>, Status> {
         loop {
             if let Some(object) = self.objects.next() {
@@ -34,7 +35,7 @@ impl Requests {
             }
             let rest = self.objects.bytes.trim_ascii_start();
             if rest.first().is_some_and(|first| *first != b'{') {
-                // No more of it would make it a request, and a WebSocket may never end.
+                // More input cannot make this a valid request, and a WebSocket may never end, so stop reading.
                 break;
             }
             if self.objects.bytes.len() > self.bytes_max {
@@ -49,19 +50,19 @@ impl Requests {
         let rest = std::mem::take(&mut self.objects.bytes);
         match rest.trim_ascii() {
             [] => Ok(None),
-            // It says what is missing.
+            // Decode the incomplete remainder, so that the parser's error says what is missing.
             rest => from_json(self.kind.clone(), rest).map(Some),
         }
     }
 }
 
-/// Finds where objects end, looking at each byte once.
+/// Splits a byte stream into top-level JSON objects, scanning each byte once.
 #[derive(Default)]
 struct Objects {
-    /// Not handed out yet.
+    /// Buffered input that has not been returned as an object yet.
     bytes: BytesMut,
     seen: usize,
-    /// How many braces are open.
+    /// Number of braces that are currently open.
     depth: usize,
     in_text: bool,
     escaped: bool,

@@ -1,5 +1,5 @@
-//! The same calls over a WebSocket, as browsers make them that want to go on hearing: each message is a request, and each answer is
-//! one. A page cannot set headers, so its token comes as the name of a protocol.
+//! The JSON gateway over WebSockets, which browsers use for streaming calls. Each WebSocket message holds one request
+//! or one response. A web page cannot set headers, so it passes its token as a subprotocol name.
 
 use super::call::Call;
 use super::made::made;
@@ -27,13 +27,14 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-/// What a page puts before its token, since a browser wants one of the protocols that it names to be taken.
+/// Subprotocol that a page lists before its token. Browsers require the server to accept one of the listed
+/// subprotocols, and the server accepts this one.
 const BEARER: &str = "Bearer";
 
-/// Requests that wait for the call.
+/// Maximum number of received requests that are buffered until the call reads them.
 const REQUESTS_WAITING_MAX: usize = 1;
 
-/// Whether a request wants to go on as a WebSocket.
+/// Whether the request headers ask for an upgrade to a WebSocket.
 pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
     let says = |name: HeaderName, word: &str| {
         let values = headers.get_all(name).into_iter();
@@ -47,7 +48,7 @@ pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
         && headers.contains_key(SEC_WEBSOCKET_KEY)
 }
 
-/// Goes on as a WebSocket, on which the call is made.
+/// Accepts the WebSocket upgrade and spawns a task that runs the call over the socket.
 pub(super) fn answer(call: Call, mut request: Request) -> Response {
     let upgrade = hyper::upgrade::on(&mut request);
     let headers = request.headers();
@@ -71,14 +72,14 @@ pub(super) fn answer(call: Call, mut request: Request) -> Response {
     answer
 }
 
-/// What a client gets back for the key that it has drawn, so that it knows that a WebSocket was meant (RFC 6455, 4.2.2).
+/// Computes the `Sec-WebSocket-Accept` value for the client's key (RFC 6455, 4.2.2).
 fn accepted(key: Option<&HeaderValue>) -> String {
     let mut text = key.map(HeaderValue::as_bytes).unwrap_or_default().to_vec();
     text.extend_from_slice(b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11");
     BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &text))
 }
 
-/// The headers that a call sees: the token stands where other clients have it.
+/// Copies the token from the WebSocket subprotocol list to the `Authorization` header, where other clients put it.
 pub(super) fn with_token(mut headers: HeaderMap) -> HeaderMap {
     let token = protocols(&headers).find(|word| *word != BEARER);
     if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
@@ -112,12 +113,12 @@ async fn talk(call: Call, connection: Upgraded) {
     tokio::select! {
         biased;
         () = tell(call, Body::from_stream(ReceiverStream::new(unread)), answers) => {}
-        // Whoever leaves ends the call.
+        // A client disconnect cancels the call.
         () = listen(requests, read, has_one) => {}
     }
 }
 
-/// Makes the call, and sends each answer.
+/// Executes the call and sends each response as one WebSocket text message.
 async fn tell(call: Call, body: Body, mut answers: SplitSink<Socket, Message>) {
     let mut body = made(call, body).await.into_body();
     while let Some(Ok(frame)) = body.frame().await {
@@ -131,11 +132,11 @@ async fn tell(call: Call, body: Body, mut answers: SplitSink<Socket, Message>) {
             return;
         }
     }
-    // The client may have left.
+    // Closing fails if the client has already disconnected.
     let _ = answers.close().await;
 }
 
-/// Hands each request to the call, until the client leaves.
+/// Forwards each WebSocket message to the call as a request, until the client disconnects.
 async fn listen(
     mut requests: SplitStream<Socket>,
     read: mpsc::Sender<Result<Bytes, Infallible>>,
@@ -147,7 +148,7 @@ async fn listen(
             continue;
         }
         if let Some(requests) = &read {
-            // A call that has ended takes no more.
+            // Sending fails if the call has already ended. The request is then dropped.
             let _ = requests.send(Ok(message.into_data())).await;
         }
         if has_one {

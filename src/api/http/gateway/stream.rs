@@ -1,4 +1,4 @@
-//! Calls whose answers are a stream: each is a line, sent at once.
+//! Gateway calls to server-streaming RPCs. Each response is sent immediately as one line of JSON.
 
 use super::body;
 use super::call::Call;
@@ -15,7 +15,8 @@ use std::pin::Pin;
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming};
 
-/// Begins the call. Whether it is refused shows in its first answer, and so in the status of HTTP.
+/// Starts a streaming call and returns its HTTP response. It waits for the first message, so that an early error can
+/// set the HTTP status.
 pub(super) async fn answer(call: Call, body: Body) -> Response {
     let mut answers = match begun(call, body).await {
         Ok(answers) => answers,
@@ -56,36 +57,40 @@ async fn begun(call: Call, body: Body) -> Result<Answers, Status> {
     })
 }
 
-/// What is left to read, and who hears why it cannot be.
+/// State of the request stream: the request reader, and the channel on which a read error is reported. `None` after an
+/// error.
 type Rest = Option<(Requests, oneshot::Sender<Status>)>;
 
-/// The next request. One that cannot be read breaks the stream off, after the answers to those before it.
+/// Returns the next request of the stream. A request that cannot be read aborts the stream, after the responses to
+/// earlier requests.
 async fn read(rest: Rest) -> Option<(Sent, Rest)> {
     let (mut requests, unread) = rest?;
     match requests.next().await {
         Ok(request) => Some((Ok(request?), Some((requests, unread)))),
         Err(status) => {
-            // Whoever would hear it may have left.
+            // The receiver is gone if the client has disconnected.
             let _ = unread.send(status.clone());
-            // What is read at once is sent at once, and an error would take its place.
+            // Yield, so that earlier requests are sent first. Items that are ready together are sent as one batch, and
+            // the error would replace that batch.
             tokio::task::yield_now().await;
             Some((Err(status), None))
         }
     }
 }
 
+/// The responses of a streaming call, encoded as lines of JSON.
 struct Answers {
     answers: Streaming<DynamicMessage>,
-    /// Why the client's requests cannot be read, should that happen.
+    /// Receives the error if one of the client's requests cannot be read.
     misread: oneshot::Receiver<Status>,
 }
 
 impl Answers {
-    /// The next line; `None` at the end.
+    /// Returns the next response as a line of JSON, or `None` at the end of the stream.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
         let answer = match self.answers.message().await {
             Ok(Some(answer)) => answer,
-            // The service knows only that there was something wrong.
+            // The service only sees that the request stream broke, so prefer the specific read error.
             end => return self.misread.try_recv().map_or(end.map(|_| None), Err),
         };
         let mut line = b"{\"result\":".to_vec();

@@ -1,4 +1,4 @@
-//! `/v2/auth/enable`: whether users and roles decide.
+//! `/v2/auth/enable`: queries, enables and disables v2 auth.
 
 use super::request::{V2, not_allowed};
 use crate::api::http::answer::json;
@@ -11,7 +11,7 @@ use serde_json::json as object;
 pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
     let (head, _) = request.into_parts();
     let change = match head.method {
-        // Everybody may know.
+        // Any client may query whether auth is enabled.
         Method::GET => {
             return match v2.api.v2_auth_enabled(&v2.ask(&head)).await {
                 Ok(enabled) => v2.marked(json(StatusCode::OK, &object!({ "enabled": enabled }))),
@@ -28,7 +28,7 @@ pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
     }
 }
 
-/// That it is done.
+/// Builds a success response with an empty body.
 pub(super) fn empty() -> Response {
     [(header::CONTENT_TYPE, "application/json")].into_response()
 }

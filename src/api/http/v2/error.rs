@@ -1,4 +1,5 @@
-//! Every error of the v2 API: etcd's numbers, texts and statuses. Those about keys have one form, all others another.
+//! Errors of the v2 API, with etcd's error codes, texts and HTTP statuses. Errors of key requests have a different JSON
+//! format from all others.
 
 use super::json::line;
 use crate::api::http::answer;
@@ -10,16 +11,16 @@ use axum::response::Response;
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
 
-/// What is wrong with a request about keys.
+/// Error of a `/v2/keys` request, in etcd's format.
 #[derive(Debug)]
 pub(super) struct KeysError {
     number: u16,
     cause: String,
-    /// Number of the last change; 0 if that was not looked at.
+    /// Index of the latest v2 change, or 0 if the request failed before the store was read.
     index: u64,
 }
 
-/// Numbers of errors that the form of a request gives.
+/// etcd's error codes for invalid request parameters start here. This one is for an empty `prevValue`.
 pub(super) const PREVIOUS_VALUE_REQUIRED: u16 = 201;
 pub(super) const TTL_IS_NO_NUMBER: u16 = 202;
 pub(super) const INDEX_IS_NO_NUMBER: u16 = 203;
@@ -119,12 +120,12 @@ impl From<KeyError> for KeysError {
     }
 }
 
-/// An error of everything but keys.
+/// Builds an error response in the format of all v2 endpoints except `/v2/keys`.
 pub(super) fn message(status: StatusCode, message: &str) -> Response {
     answer::json(status, &json!({ "message": message }))
 }
 
-/// What is wrong with a request about users and roles.
+/// Builds the error response for a failed request about v2 users, roles or auth.
 pub(super) fn about_auth(error: &V2Error) -> Response {
     match error {
         V2Error::Refused(Refusal::Denied) => {

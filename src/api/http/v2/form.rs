@@ -1,4 +1,4 @@
-//! What a request about keys says in its URL and in its body.
+//! Parses the parameters of a `/v2/keys` request from its query string and its form body.
 
 use super::error::{INDEX_IS_NO_NUMBER, INVALID_FIELD, INVALID_FORM, KeysError};
 use super::media_type;
@@ -8,11 +8,13 @@ use http::request::Parts;
 use http::{Method, header};
 use std::mem;
 
-/// Names and values, those of the body first. Of a name that is there twice, the first one counts.
+/// Parameters of a v2 request as name-value pairs, with those from the body first. If a name occurs twice, the first
+/// value is used.
 pub(super) struct Form(Vec<(String, String)>);
 
 impl Form {
-    /// Reads both. A body counts only as a form, and only where something is written.
+    /// Reads the parameters from the body and the query string. The body is used only for PUT and POST, and only if it
+    /// is URL-encoded.
     pub(super) async fn read(
         head: &Parts,
         body: Body,
@@ -30,7 +32,8 @@ impl Form {
         Ok(Form(pairs))
     }
 
-    /// A value that is read but once, and may be large.
+    /// Moves a parameter's value out of the form, which avoids copying a large value. Returns an empty string if the
+    /// parameter is missing.
     pub(super) fn take(&mut self, name: &str) -> String {
         let found = self.0.iter_mut().find(|(known, _)| known == name);
         found.map(|(_, value)| mem::take(value)).unwrap_or_default()
@@ -41,7 +44,7 @@ impl Form {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// A switch that may be missing, as Go reads it.
+    /// Parses an optional boolean parameter, accepting the same spellings as Go.
     pub(super) fn choice(&self, name: &str) -> Result<Option<bool>, KeysError> {
         match self.text(name) {
             None => Ok(None),
@@ -63,7 +66,7 @@ impl Form {
     }
 }
 
-/// A number without a sign.
+/// Parses a decimal number that consists of digits only, without a sign.
 pub(super) fn number(text: &str) -> Option<u64> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     digits.then(|| text.parse().ok())?
@@ -84,7 +87,7 @@ fn is_form(head: &Parts) -> Result<bool, KeysError> {
     Ok(kind == "application/x-www-form-urlencoded")
 }
 
-/// Names and values, of which etcd's servers take no other sign between them than `&`.
+/// Parses URL-encoded name-value pairs. As in etcd, `&` is the only valid separator.
 fn parse(text: &[u8]) -> Result<Vec<(String, String)>, KeysError> {
     let invalid = |cause: String| KeysError::new(INVALID_FORM, cause);
     for pair in text.split(|byte| *byte == b'&') {
@@ -102,7 +105,7 @@ fn parse(text: &[u8]) -> Result<Vec<(String, String)>, KeysError> {
     Ok(form_urlencoded::parse(text).into_owned().collect())
 }
 
-/// The first `%` without two digits behind it, with what is there instead.
+/// Returns the first `%` that is not followed by two hex digits, together with up to two bytes after it.
 fn wrong_escape(text: &[u8]) -> Option<&[u8]> {
     let signs = text.iter().enumerate().filter(|(_, byte)| **byte == b'%');
     let mut escapes = signs.map(|(at, _)| &text[at..text.len().min(at + 3)]);

@@ -1,4 +1,4 @@
-//! What clients are told, as JSON. What is empty is left out, as etcd does.
+//! JSON output of the v2 API. Empty fields are omitted, as in etcd.
 
 use crate::api::service::Api;
 use crate::state::v2::{Action, Content, Event, Node, Path, Role, Shown, text};
@@ -7,13 +7,13 @@ use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, header};
 use serde_json::{Map, Value, json};
 
-/// One line, as etcd ends its answers.
+/// Builds a JSON response that ends with a newline, as etcd's responses do.
 pub(super) fn line(status: StatusCode, value: &Value) -> Response {
     let headers = [(header::CONTENT_TYPE, "application/json")];
     (status, headers, format!("{value}\n")).into_response()
 }
 
-/// A change. `previous` says whether the client may know what was there before.
+/// Encodes a change event. `previous` says whether the client may see the previous node.
 pub(super) fn event(api: &Api, event: &Event, previous: bool) -> Value {
     let ends = event.action.ends();
     let mut shown = json!({
@@ -38,7 +38,7 @@ pub(super) fn named(action: Action) -> &'static str {
     }
 }
 
-/// What was read.
+/// Encodes the result of a read.
 pub(super) fn found(api: &Api, shown: &Shown) -> Value {
     json!({ "action": "get", "node": listing(api, shown) })
 }
@@ -80,13 +80,13 @@ fn node(api: &Api, path: &Path, node: &Node, is_gone: bool) -> Value {
     Value::Object(shown)
 }
 
-/// A role with its patterns.
+/// Encodes a role with its key patterns.
 pub(super) fn role(name: &RoleName, role: &Role) -> Value {
     let patterns = json!({ "read": role.read, "write": role.write });
     json!({ "role": name.as_str(), "permissions": { "kv": patterns } })
 }
 
-/// A user with the roles that it has.
+/// Encodes a user with its roles.
 pub(super) fn user(name: &UserName, roles: &[(RoleName, Role)]) -> Value {
     let mut user = json!({ "user": name.as_str() });
     if !roles.is_empty() {

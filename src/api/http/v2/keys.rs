@@ -1,4 +1,4 @@
-//! `/v2/keys`: a key or a directory, by its path.
+//! `/v2/keys`: reads, writes and watches a key or directory by path.
 
 use super::error::{
     INVALID_FIELD, KeysError, PREVIOUS_VALUE_REQUIRED, TTL_IS_NO_NUMBER, TTL_REQUIRED_ON_REFRESH,
@@ -42,7 +42,7 @@ pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
     v2.marked(answer)
 }
 
-/// What a request may say whatever its method. All of it must make sense, also what does not count.
+/// Parameters of a `/v2/keys` request. All of them are validated, even those that the HTTP method does not use.
 struct Asked {
     scope: Scope,
     previous_index: u64,
@@ -52,7 +52,7 @@ struct Asked {
     quorum: bool,
     stream: bool,
     no_value: bool,
-    /// Seconds.
+    /// Time to live, in seconds.
     ttl: Option<u64>,
     exists: Option<bool>,
     refresh: bool,
@@ -65,7 +65,7 @@ impl Asked {
         let recursive = form.switch("recursive")?;
         let scope = Scope::new(rest(head, "/v2/keys"), recursive);
         let scope = scope.ok_or_else(|| KeysError::new(INVALID_FIELD, "invalid path"))?;
-        // What is read is always sorted.
+        // Results are always sorted, so `sorted` is only validated.
         form.switch("sorted")?;
         let asked = Asked {
             scope,
@@ -164,7 +164,8 @@ impl V2 {
         Ok(stamped(line(StatusCode::OK, &body), stamp))
     }
 
-    /// Answers at once, and sends what happens when it does: the first change, or a line for each.
+    /// Builds the response of a watch. The headers are sent immediately. The body carries the first change or, for a
+    /// streaming watch, one line per change.
     fn watched(&self, (watch, stamp): (Watch, Stamp), goes_on: bool) -> Response {
         let api = std::sync::Arc::clone(&self.api);
         let changes = stream::unfold((Some(watch), api), move |(watch, api)| async move {
@@ -183,7 +184,7 @@ impl V2 {
     }
 }
 
-/// A switch that may be missing. Of these, etcd writes the name without quotes.
+/// Parses an optional boolean parameter whose name etcd does not quote in the error message.
 fn choice(form: &Form, name: &str) -> Result<Option<bool>, KeysError> {
     let invalid = |_| KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
     form.choice(name).map_err(invalid)

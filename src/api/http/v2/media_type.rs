@@ -1,11 +1,12 @@
-//! The header `Content-Type`, as far as etcd looks at it: one that is broken makes a request invalid, whatever it is about.
+//! Validates the `Content-Type` header the way etcd does. A malformed header makes the request invalid, whatever type
+//! it names.
 
 use std::collections::BTreeMap;
 
-/// The type that a header in small letters names. Parameters only have to be well-formed.
+/// Returns the media type in a lower-case `Content-Type` header. Parameters are only checked for syntax.
 ///
 /// # Errors
-/// What is wrong, in etcd's words.
+/// Returns etcd's error text if the header is malformed.
 pub(super) fn read(header: &str) -> Result<&str, &'static str> {
     let (kind, _) = header.split_once(';').unwrap_or((header, ""));
     let mut rest = &header[kind.len()..];
@@ -42,7 +43,7 @@ fn check(kind: &str) -> Result<(), &'static str> {
     }
 }
 
-/// The first of the parameters, each of which follows a semicolon, and what stands behind it.
+/// Parses the first `; name=value` parameter. Returns the name, the value and the remaining text.
 fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     let (name, rest) = token(text.trim_start().strip_prefix(';')?.trim_start());
     let value = rest.trim_start().strip_prefix('=')?.trim_start();
@@ -62,7 +63,7 @@ fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     (!value.is_empty()).then_some((name, value, rest))
 }
 
-/// The letters that may stand in a name, and what stands behind them.
+/// Splits `text` into its leading MIME token and the remaining text.
 fn token(text: &str) -> (&str, &str) {
     let is_sign = |sign: char| !sign.is_ascii_graphic() || "()<>@,;:\\\"/[]?=".contains(sign);
     text.split_at(text.find(is_sign).unwrap_or(text.len()))

@@ -1,4 +1,5 @@
-//! `/v2/members`, `/v2/machines` and `/v2/stats`: what clients ask to find the members. Members are changed over v3.
+//! `/v2/members`, `/v2/machines` and `/v2/stats`: member discovery and statistics. They are read-only, because
+//! membership is changed through the v3 API.
 
 use super::error::message;
 use super::request::{V2, is_get, not_allowed};

@@ -1,5 +1,5 @@
-//! etcd's v2 API (`--enable-v2`): keys as paths, users and roles of its own, a password in every request. What it does stands in
-//! [`crate::api::service::v2`]; here are its forms, its JSON and its errors.
+//! HTTP layer of etcd's v2 API (`--enable-v2`): form parsing, JSON output and errors. The v2 API has hierarchical keys,
+//! its own users and roles, and a password in every request. Its logic is in [`crate::api::service::v2`].
 
 mod auth;
 mod error;
@@ -47,7 +47,7 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
         .with_state(v2)
 }
 
-/// Holds a request while the member starts.
+/// Middleware that delays a request until the starting member has caught up with the cluster.
 async fn hold_until_caught_up(State(v2): State<V2>, request: Request, next: Next) -> Response {
     match v2.api.hold_until_caught_up(v2.api.v2_deadline()).await {
         Ok(()) => next.run(request).await,

@@ -1,4 +1,4 @@
-//! What all requests of the v2 API have in common: who asks, and for which path.
+//! Helpers shared by all v2 handlers: credentials, path decoding and common response headers.
 
 use super::error::about_auth;
 use crate::api::http::answer::plain;
@@ -15,16 +15,16 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use std::sync::Arc;
 
-/// What every answer needs.
+/// State shared by all handlers of the v2 API.
 #[derive(Clone)]
 pub(super) struct V2 {
     pub(super) api: Arc<Api>,
-    /// Who decides.
+    /// Authorisation mode: whether permissions are checked at apply or on the receiving member.
     pub(super) auth: V2Auth,
 }
 
 impl V2 {
-    /// The request that `head` begins.
+    /// Builds the context of a v2 request (credentials, request id and deadline) from its headers.
     pub(super) fn ask(&self, head: &Parts) -> Ask {
         let id = head.headers.get("x-request-id");
         let id = id.and_then(|id| id.to_str().ok()).unwrap_or_default();
@@ -35,7 +35,7 @@ impl V2 {
         self.api.v2_ask(auth, presented(head), id.to_owned())
     }
 
-    /// With the cluster's id, which clients compare.
+    /// Adds the `x-etcd-cluster-id` header, which clients check.
     pub(super) fn marked(&self, mut answer: Response) -> Response {
         let id = format!("{:x}", self.api.v2_cluster_id());
         let id = HeaderValue::try_from(id).expect("digits can be sent");
@@ -45,7 +45,7 @@ impl V2 {
 }
 
 impl V2 {
-    /// Why something about users and roles was refused. Whoever may not ask is not told which cluster this is.
+    /// Builds the error response for a request about users or roles. A 401 response omits the cluster id.
     pub(super) fn about_auth(&self, error: &V2Error) -> Response {
         let answer = about_auth(error);
         match answer.status() {
@@ -55,7 +55,8 @@ impl V2 {
     }
 }
 
-/// What a client says of itself. Somebody who says anything is never taken for nobody.
+/// Extracts the client's credentials. A non-empty `Authorization` header is never treated as anonymous, even if it is
+/// malformed.
 fn presented(head: &Parts) -> Presented {
     let said = head.headers.get(header::AUTHORIZATION);
     let Some(said) = said.filter(|said| !said.is_empty()) else {
@@ -77,13 +78,13 @@ fn presented(head: &Parts) -> Presented {
     named().unwrap_or(Presented::Malformed)
 }
 
-/// The rest of a path behind `prefix`, as it was before it was written into an URL.
+/// Returns the percent-decoded part of the request path after `prefix`.
 pub(super) fn rest(head: &Parts, prefix: &str) -> Vec<u8> {
     let rest = head.uri.path().strip_prefix(prefix).unwrap_or_default();
     percent_encoding::percent_decode_str(rest).collect()
 }
 
-/// Refuses what is not one of `methods`.
+/// Builds a 405 response that lists the allowed `methods`.
 pub(super) fn not_allowed(methods: &'static str) -> Response {
     let mut refused = plain(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     let allowed = HeaderValue::from_static(methods);

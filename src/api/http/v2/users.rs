@@ -1,4 +1,4 @@
-//! `/v2/auth/users` and `/v2/auth/roles`: who there is, and what they may do.
+//! `/v2/auth/users` and `/v2/auth/roles`: lists, reads, changes and deletes v2 users and roles.
 
 use super::auth::empty;
 use super::error::message;
@@ -18,13 +18,13 @@ use serde_json::{Value, json as object};
 const USERS: &str = "/v2/auth/users";
 const ROLES: &str = "/v2/auth/roles";
 
-/// Why there is no answer as asked.
+/// Error of a request about v2 users or roles.
 enum Wrong {
-    /// The path names nobody.
+    /// The URL path is not a valid user or role name.
     Path,
-    /// What is wrong with the body.
+    /// The request body is invalid, for the given reason.
     Body(&'static str),
-    /// What the member says.
+    /// The service rejected the request or failed to execute it.
     Said(V2Error),
 }
 
@@ -72,7 +72,7 @@ impl V2 {
         let users = self.api.v2_look(ask, |v2, caller| v2.users(caller)).await?;
         let shown = users.iter().map(|(name, roles)| json::user(name, roles));
         let shown: Vec<Value> = shown.collect();
-        // As Go shows a list that nobody has made.
+        // An empty list is encoded as `null`, like a nil slice in Go.
         let shown = Some(shown).filter(|shown| !shown.is_empty());
         Ok(answer::json(StatusCode::OK, &object!({ "users": shown })))
     }
@@ -136,7 +136,7 @@ impl V2 {
         Ok(answer::json(status, &shown))
     }
 
-    /// Says what is wrong with a body to those who may know.
+    /// Rejects an invalid body. Only administrators see the reason. Other callers get the permission error.
     async fn refuse(&self, ask: &Ask, text: &'static str) -> Result<Response, Wrong> {
         self.api
             .v2_look(ask, |v2, caller| v2.check_admin(caller))
@@ -144,7 +144,7 @@ impl V2 {
         Err(Wrong::Body(text))
     }
 
-    /// The first value of a body; `None` if there is none, or too much.
+    /// Reads the first JSON value of a body. Returns `None` if the body has no valid value or is too large.
     async fn body(&self, body: Body) -> Option<Value> {
         let read = body::whole(body, self.api.v2_body_bytes_max()).await.ok()?;
         let mut values = serde_json::Deserializer::from_slice(&read).into_iter();
@@ -154,7 +154,7 @@ impl V2 {
 
 const NO_JSON: &str = "Invalid JSON in request body.";
 
-/// What is to be done with a user, and its password in plain text, empty if there is none.
+/// Parses a user update from a request body. Also returns the plaintext password, which is empty if the body has none.
 fn user_in(body: &Option<Value>, name: &str) -> Result<(UserChange, String), &'static str> {
     let body = body.as_ref().ok_or(NO_JSON)?;
     let roles = |field| -> Result<Option<Vec<RoleName>>, &'static str> {
@@ -179,7 +179,7 @@ fn user_in(body: &Option<Value>, name: &str) -> Result<(UserChange, String), &'s
     Ok((change, password))
 }
 
-/// What is to be done with a role.
+/// Parses a role update from a request body.
 fn role_in(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str> {
     let body = body.as_ref().ok_or(NO_JSON)?;
     let patterns = |field| -> Result<Role, &'static str> {
@@ -212,7 +212,7 @@ fn role_in(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str>
     Ok(change)
 }
 
-/// A field that is missing, or `null`, is as good as an empty one. As in Go, the case of its name does not matter.
+/// Returns a field of a JSON object, or `null` if it is missing. As in Go, field names are matched case-insensitively.
 fn field<'v>(value: &'v Value, name: &str) -> Result<&'v Value, &'static str> {
     match value {
         Value::Object(fields) => {

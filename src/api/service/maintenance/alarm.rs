@@ -1,4 +1,4 @@
-//! Alarms: what is wrong with members, and the one that a member raises when its store has grown as far as it may.
+//! The Alarm RPC, and the quota check that raises the NOSPACE alarm.
 
 use crate::api::service::Api;
 use crate::api::service::call::Call;
@@ -11,7 +11,7 @@ use crate::state::{Alarm, AlarmChange, ApplyError, Gate, MemberOp, Op};
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
-    /// Lists alarms, or begins or ends one; the answer to a change holds what it changed.
+    /// Lists, activates or deactivates alarms. The response to a change contains the alarm that was changed.
     pub(in crate::api) async fn alarm(
         &self,
         call: &Call,
@@ -24,7 +24,7 @@ impl Api {
             Ok(AlarmAction::Activate) => alarm.map(|alarm| (alarm, true)),
             Ok(AlarmAction::Deactivate) => alarm.map(|alarm| (alarm, false)),
             Ok(AlarmAction::Get) | Err(_) => {
-                // Whomever the request names: etcd lists those of all.
+                // As in etcd, list the alarms of all members, regardless of the member id in the request.
                 return Ok(pb::AlarmResponse {
                     header: Some(self.view_header(&view)),
                     alarms: sounding(&view, alarm),
@@ -32,7 +32,7 @@ impl Api {
             }
         };
         let Some((alarm, active)) = change else {
-            // As in etcd, there is nothing to change; but that, too, is for administrators to ask.
+            // The request names no known alarm, so nothing changes, as in etcd. It still requires admin permission.
             view.state.pass(Gate::Admin, &caller)?;
             let header = Some(self.view_header(&view));
             return Ok(pb::AlarmResponse {
@@ -62,10 +62,10 @@ impl Api {
         Ok(pb::AlarmResponse { header, alarms })
     }
 
-    /// Refuses what would let the store grow beyond its quota, and says so to the cluster.
+    /// Rejects a write that would grow a store that has reached its quota, and raises the NOSPACE alarm.
     ///
     /// # Errors
-    /// [`ApplyError::NoSpace`].
+    /// Returns [`ApplyError::NoSpace`] if the write is rejected.
     pub(in crate::api::service) async fn check_space(
         &self,
         call: &Call,
@@ -84,14 +84,14 @@ impl Api {
                 "out of space: compact, then disarm the alarm"
             );
             let raised = self.node.raise_alarm(id, Alarm::NoSpace, call.deadline());
-            // If it gets lost, the next call raises it.
+            // If the proposal is lost, the next rejected write raises the alarm again.
             let _ = raised.await;
         }
         Err(ApplyError::NoSpace.into())
     }
 }
 
-/// All alarms, of one kind or any.
+/// Returns the active alarms of all members, optionally only those of one `kind`.
 pub(super) fn sounding(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
     let alarms = view.state.alarms();
     alarms

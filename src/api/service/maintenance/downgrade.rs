@@ -1,6 +1,6 @@
-//! Downgrades of the whole cluster. No member can go back behind the version that its cluster has, as an earlier release could open
-//! neither its store nor its log. So every version is refused and there is nothing to cancel, in etcd's words and order
-//! (`server/etcdserver/v3_server.go`).
+//! The Downgrade RPC. Downgrades are not supported, because an earlier release could open neither the store nor the
+//! log. Every target version is therefore rejected, and there is never a downgrade to cancel. The errors and their
+//! order follow etcd's `server/etcdserver/v3_server.go`.
 
 use crate::api::service::Api;
 use crate::api::service::call::Call;

@@ -1,4 +1,4 @@
-//! Leadership handed from one member to another, before the one goes down for repairs.
+//! The `MoveLeader` RPC, which transfers leadership to another member, for example before maintenance.
 
 use crate::api::service::Api;
 use crate::api::service::call::Call;
@@ -7,8 +7,9 @@ use crate::pb::etcdserverpb as pb;
 use crate::state::{Gate, MemberRole};
 
 impl Api {
-    /// Answers once this member, which must lead, knows that the other one does. As in etcd
-    /// (`server/etcdserver/api/v3rpc/maintenance.go`) the caller's rights come first, then whether this member leads.
+    /// Transfers leadership, and responds once this member sees the target as the leader. This member must be the
+    /// current leader. As in etcd (`server/etcdserver/api/v3rpc/maintenance.go`), the caller's permission is checked
+    /// before leadership.
     pub(in crate::api) async fn move_leader(
         &self,
         call: &Call,
@@ -24,7 +25,7 @@ impl Api {
             return Err(RequestError::BadTransferee.into());
         }
         self.node.move_leader(to, call.deadline()).await?;
-        // Etcd leaves the header out.
+        // etcd omits the header in this response.
         Ok(pb::MoveLeaderResponse { header: None })
     }
 }

@@ -1,4 +1,4 @@
-//! The Maintenance service: what operators, and those who compare members, ask.
+//! The Maintenance service: status, alarms, defragmentation, backups, hashes, leadership transfer and downgrades.
 
 mod alarm;
 mod downgrade;
@@ -19,40 +19,41 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
-/// Bytes of a backup in one message: clients need not take larger ones.
+/// Maximum number of backup bytes in one response message. Clients may not accept larger messages.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// How long a majority may take to say how far the cluster is, before a member without auth hands out what it has itself.
+/// Number of election timeouts that a backup waits for a quorum while auth is disabled. After that, the member backs up
+/// its local state.
 const ELECTIONS_FOR_A_MAJORITY: u32 = 3;
 
-/// A backup that is being sent.
+/// A backup that is being streamed to a client in chunks.
 pub(in crate::api) struct Pieces {
     header: pb::ResponseHeader,
-    /// `None` once it could not be read.
+    /// The backup reader. It is `None` after a read error or the end of the backup.
     backup: Option<Backup>,
     background: Arc<Background>,
-    /// What the backup says of the member.
+    /// This member's version, which is reported in each response.
     version: Version,
-    /// Bytes that are still to be read.
+    /// Number of bytes not yet read from the backup.
     left: u64,
-    /// Read, and not sent yet.
+    /// Bytes that were read from the backup but not sent yet.
     read: Bytes,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Pieces {
-    /// The next message; `None` at the end.
+    /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
         if self.read.is_empty() {
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
             let read = self.background.run(move || (backup.read(), backup)).await;
-            // As much time for everybody else. A simulation reads in no time.
+            // Pause for as long as the read took, to leave time for other work. In a simulation, reads take no time.
             let took = began.elapsed();
             if !took.is_zero() {
                 sleep(took).await;
             }
-            // The member has noticed it as well, and stops.
+            // The node detects a failed read too, and stops.
             let (read, backup) = read.map_err(|_| NodeError::Stopped)?;
             let Some(read) = read.map_err(|_| NodeError::Stopped)? else {
                 return Ok(None);
@@ -71,17 +72,17 @@ impl Pieces {
 }
 
 impl Api {
-    /// What this member understands.
+    /// Returns the version that this member supports.
     pub(in crate::api) fn version(&self) -> Version {
         self.node.version()
     }
 
-    /// What every member understands, as far as this one knows.
+    /// Returns the cluster version, which all members support, as known to this member.
     pub(in crate::api) fn cluster_version(&self) -> Version {
         self.node.view().state.version()
     }
 
-    /// Takes no barrier: it must answer without a leader.
+    /// Returns the member's status. It does not wait for a ReadIndex, because it must work without a leader.
     pub(in crate::api) async fn status(
         &self,
         call: &Call,
@@ -99,7 +100,7 @@ impl Api {
         errors.extend(alarms.map(|alarm| {
             let kind = alarm.alarm().as_str_name();
             match alarm.member_id {
-                // As etcd's text form of the message has it.
+                // Matches etcd's text format of the message, which omits a member id of 0.
                 0 => format!("alarm:{kind} "),
                 id => format!("memberID:{id} alarm:{kind} "),
             }
@@ -107,25 +108,25 @@ impl Api {
         let bytes = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
         Ok(pb::StatusResponse {
             header: Some(self.view_header(&view)),
-            // Clients ask for it to know what they may use.
+            // Clients use the version to decide which features are available.
             version: self.version().etcd().to_owned(),
             db_size: bytes(status.db_size),
             leader: status.leader,
             raft_index: status.last_index,
             raft_term: status.term,
-            // The status is published just after the view.
+            // The status is published just after the view, so it can lag behind the view.
             raft_applied_index: status.applied_index.max(view.applied_index()),
             errors,
             db_size_in_use: bytes(status.db_size_in_use),
             is_learner: self.is_learner(),
             storage_version: view.state.version().etcd().to_owned(),
-            // No limit is written as etcd's flag has it.
+            // An unlimited quota is reported as -1, as in etcd's flag.
             db_size_quota: i64::try_from(self.node.config().quota_bytes).unwrap_or(-1),
             downgrade_info: Some(pb::DowngradeInfo::default()),
         })
     }
 
-    /// The state in which the caller of an administrators' call was let in.
+    /// Checks after a ReadIndex that the caller passes `gate`, and returns the view on which the check was made.
     async fn administrators(&self, call: &Call, gate: Gate) -> Result<Arc<View>, ApiError> {
         let Resolved { caller, view } = self.question(call).await?;
         if !planted(Bug::MaintenanceUnguardedA) {
@@ -134,24 +135,24 @@ impl Api {
         Ok(view)
     }
 
-    /// Answers when this member's store has been built anew: as in etcd, each member does it for itself, and serves nobody
-    /// meanwhile.
+    /// Defragments this member's store and responds when that is complete. As in etcd, it affects only this member,
+    /// which serves no requests in the meantime.
     pub(in crate::api) async fn defragment(
         &self,
         call: &Call,
         pb::DefragmentRequest {}: pb::DefragmentRequest,
     ) -> Result<pb::DefragmentResponse, ApiError> {
-        // The view that comes of it would keep the old file.
+        // Drop the returned view, because it would keep the old store file open.
         drop(
             self.administrators(call, const { Gate::of("Defragment") })
                 .await?,
         );
         self.node.defragment().await?;
-        // Etcd leaves the header out.
+        // etcd omits the header in this response.
         Ok(pb::DefragmentResponse { header: None })
     }
 
-    /// The state from which a new cluster can be made, in pieces, all of one applied index.
+    /// Starts streaming a backup of the state at one applied index. A new cluster can be restored from it.
     pub(in crate::api) async fn snapshot(
         &self,
         call: &Call,
@@ -164,7 +165,8 @@ impl Api {
         }
     }
 
-    /// Returns `None` if authentication was enabled after the caller was let in: that takes a new decision, with a quorum.
+    /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check, which must
+    /// then be repeated with a quorum.
     async fn try_snapshot(&self, call: &Call) -> Result<Option<Pieces>, ApiError> {
         let view = self.state_to_save(call).await?;
         let Resolved { caller, view } = self.resolve(call, view).await?;
@@ -176,7 +178,8 @@ impl Api {
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
         }
-        // It may be newer than what the caller was allowed on, and holds what only an administrator may have.
+        // Check again, because the backup may be newer than the view of the first check and holds data that only an
+        // administrator may see.
         self.served_at(call, state.meta().applied_index);
         state.pass(const { Gate::of("Snapshot") }, &caller)?;
         Ok(Some(Pieces {
@@ -190,8 +193,10 @@ impl Api {
         }))
     }
 
-    /// The state in which it is decided who may have a backup. What a member has from a time without auth, anybody could read then:
-    /// the survivors of a lost majority hand it out. With auth on, only a majority knows whether the caller is still who it was.
+    /// Returns the view on which the permission for a backup is checked.
+    ///
+    /// While auth is disabled, any client may read the local state, so the survivors of a lost quorum can still provide
+    /// a backup. While auth is enabled, only a quorum read can confirm that the caller's credential is still valid.
     async fn state_to_save(&self, call: &Call) -> Result<Arc<View>, ApiError> {
         let own = self.node.view();
         if own.state.auth_enabled() {
@@ -214,7 +219,8 @@ impl Api {
         }
     }
 
-    /// One number for everything that members must agree on. It is not comparable with etcd's.
+    /// Returns a single hash of the keys and the auth state, for comparing members. It is not comparable with etcd's
+    /// hash.
     pub(in crate::api) async fn hash(
         &self,
         call: &Call,
@@ -228,7 +234,7 @@ impl Api {
         })
     }
 
-    /// Everything that members must agree on, hashed at one index.
+    /// Returns hashes of the keys and the auth state, all computed at one applied index, for comparing members.
     pub(in crate::api) async fn hash_kv(
         &self,
         call: &Call,

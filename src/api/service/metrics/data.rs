@@ -1,4 +1,4 @@
-//! The disk, and what lies on it: keys, leases, and the watches on them.
+//! Metrics for the disk, keys, leases and watches.
 
 use super::Api;
 use crate::metrics::Page;

@@ -1,5 +1,5 @@
-//! Calls over gRPC, under the names that Go's middleware gives them. Every method and code is there from the start, so that a rate can
-//! be computed from the first failure on.
+//! Metrics for gRPC calls, with the names that Go's gRPC middleware uses. Every method and status code is exported from
+//! the start, so that rates are correct from the first failure on.
 
 use super::Api;
 use crate::metrics::{CODES, METHODS, Page, labels};

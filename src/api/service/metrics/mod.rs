@@ -1,5 +1,5 @@
-//! What `/metrics` answers, under etcd's names, so that dashboards and alerts made for etcd work as they are. `docs/metrics.md` says
-//! what each tells. Nothing that a user chooses stands in a label.
+//! The contents of `/metrics`. Metrics have etcd's names, so dashboards and alerts made for etcd work unchanged.
+//! `docs/metrics.md` describes each metric. Labels never contain user-supplied values.
 
 mod data;
 mod grpc;
@@ -12,7 +12,7 @@ use super::Api;
 use crate::metrics::Page;
 
 impl Api {
-    /// All metrics as of now, in Prometheus' text format. Waits for nothing, not even for a leader.
+    /// Renders all metrics in the Prometheus text format. It never waits, so it also works without a leader.
     pub(in crate::api) fn metrics(&self) -> String {
         let mut page = Page::default();
         self.tell_of_server(&mut page);

@@ -1,4 +1,4 @@
-//! What goes to and from clients and other members.
+//! Metrics for network traffic with clients and peers.
 
 use super::Api;
 use crate::metrics::{Counter, Page, PeerMetrics, labels};

@@ -1,4 +1,4 @@
-//! What the process takes of the machine, under the names that all clients of Prometheus use.
+//! Metrics for the resource usage of the process, with the standard names of Prometheus client libraries.
 
 use crate::metrics::Page;
 use crate::platform::ProcessUse;

@@ -1,4 +1,4 @@
-//! The member's place in its cluster, and how well it is.
+//! Metrics for the member's raft state, versions and health checks.
 
 use super::Api;
 use crate::api::service::health::Probe;
@@ -85,7 +85,7 @@ impl Api {
             "The release of etcd whose protocol is spoken, as a label.",
             [(labels([("server_version", version)]), 1.0)],
         );
-        // Without the last number, as in etcd.
+        // Omit the patch number, as etcd does.
         let version = self.cluster_version().etcd();
         let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
         page.gauges(

@@ -1,14 +1,14 @@
-//! Who stands for election, as far as an observer has been told.
+//! Tracks the candidates of an election for an `Observe` stream.
 
 use crate::pb::mvccpb::{Event, KeyValue, event::EventType};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Candidates by their keys.
+/// The candidates of an election by key, and the leader that was last reported to the observing client.
 #[derive(Default)]
 pub(super) struct Candidates {
     keys: BTreeMap<Bytes, KeyValue>,
-    /// Key and last change of the leader that was told last.
+    /// Key and mod revision of the leader that was last reported.
     told: Option<(Bytes, i64)>,
 }
 
@@ -21,7 +21,8 @@ impl Candidates {
         }
     }
 
-    /// Takes changes in their order, whole revisions of them. Gives the leaders and what they proclaimed, as they came.
+    /// Applies watch events, which must be in order and cover whole revisions. Returns each new leader and each newly
+    /// proclaimed value, in order.
     pub(super) fn follow(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
         let mut news = Vec::new();
         let mut events = events.into_iter().peekable();
@@ -42,7 +43,8 @@ impl Candidates {
         news
     }
 
-    /// The leader, unless it has been told.
+    /// Returns the current leader and marks it as reported, or `None` if there is no leader or it was already reported
+    /// with this value.
     pub(super) fn news(&mut self) -> Option<KeyValue> {
         let leader = self.keys.values().min_by_key(|kv| kv.create_revision)?;
         let told = Some((leader.key.clone(), leader.mod_revision));
@@ -84,7 +86,7 @@ mod tests {
             event(EventType::Put, kv("c", 8, 8)),
             event(EventType::Put, kv("b", 5, 9)),
             event(EventType::Put, kv("b", 5, 10)),
-            // One revision: nobody else leads in between.
+            // Both deletes have the same revision, so `a` is never reported as the leader.
             event(EventType::Delete, kv("a", 0, 11)),
             event(EventType::Delete, kv("b", 0, 11)),
             event(EventType::Delete, kv("c", 0, 12)),

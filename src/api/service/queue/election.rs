@@ -1,4 +1,4 @@
-//! The Election service, but for Observe.
+//! The Election service, except for `Observe`.
 
 use super::super::Api;
 use super::super::call::Call;
@@ -25,7 +25,7 @@ impl Api {
             lease,
         };
         let turn = match self.turn(call, wish).await {
-            // Who has no session leads nothing.
+            // A candidate whose session has expired is reported as not being the leader.
             Err(ApiError::Queue(QueueError::SessionExpired)) => {
                 return Err(QueueError::NotLeader.into());
             }
@@ -53,7 +53,7 @@ impl Api {
             key: leader.key.clone(),
             value: message.value,
             lease: leader.lease,
-            // Without a lease to name, the key stays on its own.
+            // If the request names no lease, the key keeps its current lease.
             ignore_lease: leader.lease == 0,
             ..Put::default()
         });
@@ -65,7 +65,7 @@ impl Api {
         Ok(pb::ProclaimResponse { header })
     }
 
-    /// Whoever does not lead any more has nothing to give up, and is told the same.
+    /// Gives up leadership of an election. It also succeeds, without effect, if the caller is no longer the leader.
     pub(in crate::api) async fn resign(
         &self,
         call: &Call,
@@ -105,7 +105,8 @@ impl Api {
         })
     }
 
-    /// Does `op` if the leader's key is still the one with which it was elected, and says whether it is.
+    /// Executes `op` if the leader's key still has the create revision with which it was elected. Also returns whether
+    /// it does.
     async fn as_leader(
         &self,
         call: &Call,

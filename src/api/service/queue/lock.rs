@@ -24,7 +24,7 @@ impl Api {
         })
     }
 
-    /// Deletes a key, whoever has written it.
+    /// Releases a lock by deleting its key, regardless of which client created the key.
     pub(in crate::api) async fn unlock(
         &self,
         call: &Call,

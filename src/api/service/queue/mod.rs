@@ -1,8 +1,12 @@
-//! Lock and Election: queues of keys, as etcd's own clients keep them, so that all exclude each other. Whoever wants a turn
-//! writes `NAME/LEASE`, with the lease's id in hexadecimal digits, and has it while no key under `NAME/` is older. Whoever waits
-//! does so for the end of the youngest key that is older than its own.
+//! The Lock and Election services, implemented as queues of keys. The key layout is that of etcd's client libraries, so
+//! these services and client-side locks exclude each other.
 //!
-//! There is nothing but keys and leases: each step is decided like the same call by the client itself.
+//! A client joins a queue by writing `NAME/LEASE`, with the lease id in hexadecimal. It holds the lock, or leads the
+//! election, while no key under `NAME/` is older than its own. Until then, it waits for the deletion of the key just
+//! before its own.
+//!
+//! The only state is keys and leases. Each step has the same permission check as if the client had made that request
+//! itself.
 
 mod candidates;
 mod election;

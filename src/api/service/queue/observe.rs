@@ -1,4 +1,4 @@
-//! Election's Observe: who leads, and what it proclaims, one after the other.
+//! The `Observe` RPC of the Election service, which streams each leader and each value that it proclaims.
 
 use super::super::Api;
 use super::super::call::{Call, Failure};
@@ -21,20 +21,20 @@ use watch_request::RequestUnion;
 type Messages = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
 type Begin = Box<dyn Fn(&Api) -> Call + Send>;
 
-/// A client that observes an election.
+/// State of one `Observe` stream: a watch on the election's keys and the leader updates to send.
 pub(in crate::api) struct Observation {
     watch: Session<Messages, Begin>,
     candidates: Candidates,
-    /// Where the last answer of the watch is from.
+    /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
 }
 
 impl Api {
-    /// Begins to observe. The watch is one like every other, so it ends where its client's right ends.
+    /// Starts observing an election. It uses an ordinary watch, so the stream ends if the client loses its permission.
     ///
     /// # Errors
-    /// Those of [`Api::range`].
+    /// Returns any error from [`Api::range`].
     pub(in crate::api) async fn observe(
         self: &Arc<Self>,
         call: &Call,
@@ -71,10 +71,10 @@ impl Api {
 }
 
 impl Observation {
-    /// The next leader, or what it proclaims next.
+    /// Returns the next leader update: a new leader, or a new value from the current one.
     ///
     /// # Errors
-    /// Why the client hears no more.
+    /// Returns an error if the underlying watch fails or is cancelled.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::LeaderResponse>, Failure> {
         loop {
             if let Some(kv) = self.ready.pop_front() {
@@ -100,7 +100,7 @@ impl Observation {
                 ..
             } = answer.message;
             if canceled {
-                // Nothing else ends it: the client was slower than compaction.
+                // The only remaining cause of a cancellation is compaction: the client read too slowly.
                 return Err(Failure {
                     error: ApplyError::Compacted.into(),
                     request_id: String::new(),

@@ -1,4 +1,4 @@
-//! A place in a queue: its key, and how it is taken, kept and given up.
+//! Entries in a lock or election queue: creating an entry's key, finding its position and deleting it.
 
 use super::super::Api;
 use super::super::call::Call;
@@ -13,45 +13,45 @@ use crate::state::{
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
-/// The key of a place.
+/// A client's entry in a lock or election queue, represented by one key.
 pub(super) struct Place {
-    /// Everybody who wants a turn.
+    /// Key range of the whole queue.
     pub(super) queue: RawRange,
     pub(super) key: Bytes,
-    /// The revision that created it.
+    /// Revision at which the key was created.
     pub(super) created: i64,
-    /// The revision at which this call wrote it; `None` if the turn was its lease's before, so that it is not the call's to
-    /// give up.
+    /// Revision at which this call wrote the key. It is `None` if the same lease already held the lock, in which case
+    /// this call must not delete the key.
     written: Option<i64>,
 }
 
-/// Where a place stands.
+/// Position of an entry in a lock or election queue.
 pub(super) enum Standing {
-    /// It has the turn.
+    /// The entry is first, so its owner holds the lock or leads the election.
     First,
-    /// This key is the last one before it.
+    /// The entry waits directly behind the given key.
     After(Bytes),
-    /// Its key is gone.
+    /// The entry's key has been deleted.
     Lost,
 }
 
-/// All places under a name.
+/// Returns the key range that holds all entries of the lock or election `name`.
 pub(super) fn queue(name: &[u8]) -> RawRange {
     RawRange {
         key: [name, b"/"].concat().into(),
-        // The byte behind the slash.
+        // `0` is the byte after `/`.
         range_end: [name, b"0"].concat().into(),
     }
 }
 
-/// A lease's key, as Go's `%x` spells its id.
+/// Returns the queue key for a lease. The lease id is formatted like Go's `%x`.
 fn key(queue: &RawRange, lease: i64) -> Bytes {
     let sign = if lease < 0 { "-" } else { "" };
     let id = format!("{sign}{:x}", lease.unsigned_abs());
     [&queue.key, id.as_bytes()].concat().into()
 }
 
-/// Whether the key is still the one that was created at this revision.
+/// Returns a comparison that holds if `key` still has the given create revision.
 pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
     Compare {
         range: RawRange::single(key),
@@ -61,10 +61,11 @@ pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
 }
 
 impl Place {
-    /// Looks where the place stands. Whoever may wait in a queue may know who else does.
+    /// Returns the entry's position in its queue. It makes no permission check, because a caller that may wait in a
+    /// queue may also read it.
     ///
     /// # Errors
-    /// The store's.
+    /// Returns an error if reading from the store fails.
     pub(super) fn standing(&self, view: &View) -> Result<Standing, ApiError> {
         let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
         let own = Range {
@@ -90,13 +91,14 @@ impl Place {
 }
 
 impl Api {
-    /// Takes a place in the queue, or the one that the lease has already. With the answer's header if it has the turn.
+    /// Adds an entry for `lease` to the queue, or reuses the lease's existing entry. Also returns the response header
+    /// if the entry is first in the queue.
     ///
-    /// The key is written in any case: an earlier call of the same client may be about to give the place up, and does so only
-    /// where nobody has written since.
+    /// The key is written even if it exists. An earlier call of the same client may be about to delete it, and does so
+    /// only if the key has not been written since.
     ///
     /// # Errors
-    /// As a transaction's.
+    /// Returns any error from the underlying transaction.
     pub(super) async fn take_place(
         &self,
         call: &Call,
@@ -149,8 +151,9 @@ impl Api {
         Ok((place, is_first.then_some(header)))
     }
 
-    /// Deletes the key of whoever does not want the turn any more, if no later call has taken the place over. Tries until the
-    /// cluster has said something: the client's lease may live for long, and everybody behind would wait as long.
+    /// Deletes the entry of a client that has stopped waiting, unless a later call has taken the entry over. It retries
+    /// until the deletion is applied or rejected, because the entry would otherwise block later waiters for the
+    /// lifetime of its lease.
     pub(super) async fn give_up(&self, call: &Call, caller: &Caller, place: &Place) {
         let Some(written) = place.written.filter(|_| !planted(Bug::LockKeyStays)) else {
             return;
@@ -175,8 +178,9 @@ impl Api {
         .await;
     }
 
-    /// Proposes `op` until it has been decided, each time for whom `caller` names. `call`: for whose call, if it is not the
-    /// cluster that asks.
+    /// Proposes `op` repeatedly until it is applied or definitely rejected. Before each attempt, `caller` derives the
+    /// identity from the current view. `call` is the client call that `op` belongs to, or `None` for an internal
+    /// operation.
     pub(super) async fn insist(
         &self,
         call: Option<&Call>,
@@ -188,7 +192,7 @@ impl Api {
                 return;
             };
             match self.propose_apart(call, caller, op.clone()).await {
-                // Auth has changed or the token has expired since that view, so a newer one decides.
+                // Auth has changed or the token has expired since that view, so retry with a newer view.
                 Ok(outcome) if outcome.result == Err(ApplyError::AuthOldRevision) => {}
                 Ok(outcome)
                     if outcome.result == Err(ApplyError::InvalidAuthToken)
@@ -199,7 +203,7 @@ impl Api {
         }
     }
 
-    /// Proposes what no client waits for.
+    /// Proposes `op` with a fresh deadline, for work that no client is waiting for.
     pub(super) async fn propose_apart(
         &self,
         call: Option<&Call>,

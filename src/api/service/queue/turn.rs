@@ -1,5 +1,5 @@
-//! A call that waits for its turn. It runs as a task of its own, because there is something to do when its client goes away: the
-//! key is deleted, or everybody behind would wait for nobody.
+//! Waits for a lock or for the leadership of an election. The wait runs in its own task, so that it can delete the
+//! queue key when the client disconnects. A leftover key would block all later waiters.
 
 use super::super::Api;
 use super::super::call::Call;
@@ -17,46 +17,49 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// How long the lease lives that a client without one gets, seconds: as etcd's. It is renewed while the call waits, and then no
-/// more.
+/// TTL in seconds of the lease that is granted to a client that supplies none. The value is etcd's. The lease is
+/// renewed only while the call waits.
 const TTL: i64 = 60;
 
-/// How often it is renewed.
+/// Interval at which a waiting call renews the lease that was granted for it.
 const RENEWAL: Duration = Duration::from_secs(20);
 
-/// What a client asks for.
+/// A request to acquire a lock or to campaign in an election.
 pub(super) struct Wish {
-    /// Of the lock or election.
+    /// Name of the lock or election.
     pub(super) name: Bytes,
-    /// What its key holds.
+    /// Value to store in the client's queue key.
     pub(super) value: Bytes,
-    /// 0 if it has none.
+    /// Lease to attach the key to, or 0 to have the server grant one.
     pub(super) lease: i64,
 }
 
-/// Whose turn it is.
+/// A held lock or won election: the client's queue key and its lease.
 pub(super) struct Turn {
     pub(super) header: ResponseHeader,
     pub(super) key: Bytes,
-    /// The revision that created the key.
+    /// Revision at which the key was created.
     pub(super) created: i64,
     pub(super) lease: i64,
 }
 
-/// An answer, and what says that it has been taken: dropped with it if the client has gone just before.
+/// The result of an acquire task, with a channel on which the RPC handler confirms receipt. The channel is dropped
+/// unused if the client has just disconnected.
 struct Answer {
     turn: Result<Turn, ApiError>,
     taken: oneshot::Sender<()>,
 }
 
-/// Answers; true if the client was there to take it.
+/// Sends the result to the RPC handler. Returns whether the handler received it, which it does not if the client has
+/// disconnected.
 async fn answered(answer: oneshot::Sender<Answer>, turn: Result<Turn, ApiError>) -> bool {
     let (taken, confirmed) = oneshot::channel();
-    // Who has gone takes nothing.
+    // If the client has disconnected, the reply is dropped and the confirmation below fails.
     let _ = answer.send(Answer { turn, taken });
     confirmed.await.is_ok()
 }
 
+/// Background task that waits in a lock or election queue on behalf of one call.
 struct Attempt {
     api: Arc<Api>,
     call: Call,
@@ -65,11 +68,13 @@ struct Attempt {
 }
 
 impl Api {
-    /// Waits for a turn, for as long as the client does.
+    /// Waits until the caller holds the lock or leads the election. The wait has no deadline and ends if the client
+    /// disconnects.
     ///
     /// # Errors
-    /// Those of the transaction that takes a place; [`QueueError::SessionExpired`] if its key is deleted while it waits; what
-    /// [`crate::state::State::permit_waiting`] says once the client may not wait any more.
+    /// Returns any error from the transaction that joins the queue, or [`QueueError::SessionExpired`] if the key is
+    /// deleted during the wait. Returns the error from [`crate::state::State::permit_waiting`] if the caller loses its
+    /// permission.
     pub(super) async fn turn(self: &Arc<Self>, call: &Call, wish: Wish) -> Result<Turn, ApiError> {
         let caller = self.resolve(call, self.node.view()).await?.caller;
         let attempt = Attempt {
@@ -80,9 +85,9 @@ impl Api {
         };
         let (answer, answered) = oneshot::channel();
         tokio::spawn(attempt.run(answer));
-        // The task answers unless it ends with the member.
+        // The task always replies, unless the member stops.
         let Answer { turn, taken } = answered.await.map_err(|_| NodeError::Stopped)?;
-        // It waits for this.
+        // The task waits for this confirmation to decide whether to keep the key.
         let _ = taken.send(());
         turn
     }
@@ -117,13 +122,15 @@ impl Attempt {
         };
         match (granted, place) {
             (_, Some(_)) if !ended => {}
-            // Nobody else knows this lease, and its end takes the key along, if there is or will be one.
+            // No client knows this lease. Revoking it also deletes the key, or prevents a write in flight from creating
+            // it.
             (Some(lease), _) => {
                 api.insist(None, Op::LeaseRevoke(lease), |_| Ok(Caller::INTERNAL))
                     .await;
             }
             (None, Some(place)) => api.give_up(&self.call, &self.caller, &place).await,
-            // Whether the key has been written may not be known. The client can ask again with the same lease, or end it.
+            // It may be unknown whether the key was written. The client can retry with the same lease, or revoke the
+            // lease.
             (None, None) => {}
         }
     }
@@ -133,7 +140,8 @@ impl Attempt {
         Ok(self.api.lease_grant(&self.call, request).await?.id)
     }
 
-    /// Waits in `place` and answers. True if the client has not got the turn.
+    /// Waits until the entry is first and sends the result. Returns true if the client did not get the lock, so that
+    /// the entry must be removed.
     async fn stand(
         &self,
         place: &Place,
@@ -163,12 +171,12 @@ impl Attempt {
         !answered(answer, turn).await || is_refused
     }
 
-    /// Waits until the place has the turn.
+    /// Waits until the entry is first in the queue, and confirms that with a quorum read.
     async fn wait(&self, place: &Place) -> Result<ResponseHeader, ApiError> {
         let api = &self.api;
         loop {
             self.wait_here(place).await?;
-            // This member may be late, and the turn over before it began: so the cluster is asked.
+            // This member may be lagging and the entry may already be gone, so confirm with a ReadIndex.
             let deadline = Instant::now() + api.node.config().request_timeout();
             match api.node.barrier(deadline).await {
                 Ok(view) => {
@@ -186,11 +194,11 @@ impl Attempt {
         }
     }
 
-    /// Waits until the place has the turn as far as this member knows.
+    /// Waits until the entry is first in the queue according to this member's local state.
     async fn wait_here(&self, place: &Place) -> Result<(), ApiError> {
         loop {
-            // Each round has watches of its own, and looks only once they are open: so it misses nothing and need not read what
-            // they tell.
+            // Each iteration opens new watches before it reads the queue. It therefore misses no change and does not
+            // need to read the events.
             let stream = self.api.node.watches().stream();
             stream.hear_of_auth();
             let watch = |key: &Bytes| stream.open(Caller::INTERNAL, RawRange::single(key), 0).1;
@@ -217,14 +225,14 @@ impl Attempt {
         }
     }
 
-    /// Keeps the lease alive that was granted for the call, whatever becomes of the client's token.
+    /// Keeps renewing the lease that was granted for the call, even if the client's token becomes invalid.
     async fn renew(&self, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;
         };
         loop {
             sleep(RENEWAL).await;
-            // There is another time before the lease ends, and who waits is told if it does.
+            // A failed renewal is retried before the lease expires. If the lease does expire, the waiter gets an error.
             let _ = self
                 .api
                 .propose_apart(None, Caller::INTERNAL, Op::LeaseRenew(lease))

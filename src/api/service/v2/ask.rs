@@ -1,4 +1,4 @@
-//! A request over the v2 API before it is known what becomes of it, and what may.
+//! Types shared by all v2 requests: credentials, request context, errors and response indexes.
 
 use crate::api::service::error::ApiError;
 use crate::credential::passwords::Secret;
@@ -8,37 +8,37 @@ use crate::state::v2::Refusal;
 use crate::state::v2::V2Auth;
 use tokio::time::Instant;
 
-/// What a client says of itself. Holds a password, hence no `Debug`.
+/// Credentials that a client sends with a v2 request. It has no `Debug` because it holds a password.
 pub(in crate::api) enum Presented {
-    /// Nothing.
+    /// The client sent no credentials.
     Nothing,
-    /// A certificate with this name.
+    /// The client has a certificate with this CN.
     Certificate(String),
-    /// A name and a password.
+    /// The client sent a user name and a password.
     Password(UserName, Secret),
-    /// Something that names nobody.
+    /// The client sent an `Authorization` header that cannot be parsed.
     Malformed,
 }
 
-/// One request.
+/// Context of one v2 request: authorisation mode, credentials, request id and deadline.
 pub(in crate::api) struct Ask {
-    /// Who decides.
+    /// Authorisation mode: whether permissions are checked at apply or on the receiving member.
     pub(in crate::api) auth: V2Auth,
-    /// What the client says of itself.
+    /// The credentials that the client sent.
     pub(in crate::api) who: Presented,
-    /// The client's name for the request, or nothing.
+    /// The client's `x-request-id`, or an empty string.
     pub(in crate::api) id: String,
-    /// When the client is told that it took too long.
+    /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
 }
 
-/// Why a request was not answered as asked.
+/// Error of a v2 request.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::api) enum V2Error {
-    /// It was refused.
+    /// The v2 state machine rejected the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The cluster did not answer.
+    /// The request could not be completed, for example because of a timeout or a missing leader.
     #[error(transparent)]
     Failed(ApiError),
 }
@@ -49,14 +49,14 @@ impl<E: Into<ApiError>> From<E> for V2Error {
     }
 }
 
-/// Where in the history of things an answer stands.
+/// The v2 index, raft index and raft term that a v2 response reports in its headers.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) struct Stamp {
-    /// Number of the last change that it knows.
+    /// Index of the latest v2 change that the response reflects.
     pub(in crate::api) index: u64,
-    /// The log's.
+    /// Index of the raft log entry at which the request was served.
     pub(in crate::api) raft_index: u64,
-    /// The log's term.
+    /// Raft term in which the request was served.
     pub(in crate::api) raft_term: u64,
 }
 

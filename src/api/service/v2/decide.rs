@@ -1,5 +1,5 @@
-//! Who may do what over the v2 API, where the member that takes a request decides. The steps are etcd's: the switch and the user,
-//! then the password, then role after role, each as this member knows it at that moment.
+//! Authorisation of v2 requests on the receiving member. The steps are etcd's: check that auth is enabled and the user
+//! exists, verify the password, and then check each role. Each step uses the member's local state at that moment.
 
 use super::ask::{Ask, V2Error};
 use crate::api::service::Api;
@@ -9,8 +9,8 @@ use crate::state::v2::{AuthAnswer, AuthChange, Caller, Command, Op, Refusal, Sco
 use std::sync::Arc;
 
 impl Api {
-    /// Decides about a change here, so that the log carries it out whatever it knows by then. Gives what the client is told as well,
-    /// if that is not what the log says.
+    /// Authorises a write on this member and returns a command that apply executes without further permission checks.
+    /// For an auth change, it also returns the response for the client.
     pub(super) async fn v2_decide(
         &self,
         ask: &Ask,
@@ -35,7 +35,8 @@ impl Api {
         };
         view.state.v2().check_admin(caller)?;
         let known = match change {
-            // What is changed is read through the log first. What others change from then on is lost.
+            // These changes read the current record after a ReadIndex. Concurrent changes made after that read are
+            // overwritten.
             AuthChange::Enable | AuthChange::PutUser(_) | AuthChange::PutRole(_) => {
                 self.node.barrier(ask.deadline).await?
             }
@@ -47,8 +48,8 @@ impl Api {
         Ok((decided(Op::Store(plan.writes)), Some(plan.answer)))
     }
 
-    /// Who reads what: the caller and a view on which it is decided and answered; or, where the receiver decides, a caller for whom
-    /// all is decided.
+    /// Authorises a v2 read and returns the caller and the view that was used. With `V2Auth::Receiver`, the returned
+    /// caller is pre-authorised and passes all later checks.
     pub(super) async fn v2_reader(
         &self,
         ask: &Ask,

@@ -1,4 +1,4 @@
-//! Who asks over the v2 API.
+//! Identifies the caller of a v2 request.
 
 use super::ask::{Ask, Presented, V2Error};
 use crate::api::service::Api;
@@ -7,10 +7,11 @@ use crate::state::v2::{Caller, Refusal};
 use crate::window::{self, Window};
 
 impl Api {
-    /// Who asks, as `view` knows it. A password is compared only while users and roles decide.
+    /// Identifies the caller of a v2 request, using `view`. A password is verified only while v2 auth is enabled.
     ///
     /// # Errors
-    /// [`Refusal::Denied`] for somebody who is not who it says; [`V2Error::Failed`] if that could not be found out.
+    /// Returns [`Refusal::Denied`] if the credentials are wrong or malformed, and [`V2Error::Failed`] if the password
+    /// could not be verified.
     pub(super) async fn v2_identify(&self, ask: &Ask, view: &View) -> Result<Caller, V2Error> {
         let v2 = view.state.v2();
         let (name, password) = match &ask.who {

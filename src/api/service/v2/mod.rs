@@ -1,10 +1,10 @@
-//! What etcd's v2 API does, without its transport. There are no sessions: every request brings a password, or none, and is decided on
-//! its own.
+//! The logic of etcd's v2 API, independent of HTTP. There are no sessions: each request carries its own password, if
+//! any, and is authorised separately. There are two authorisation modes:
 //!
-//! - [`V2Auth::Apply`]: the password is compared here, and the log decides whether the comparison still counts and what the user may
-//!   do. Whoever reads is decided for, and answered, from one view behind a barrier.
-//! - [`V2Auth::Receiver`]: all is decided here, step by step on the newest state that this member has, and whatever changes later
-//!   changes nothing any more: etcd's way.
+//! - [`V2Auth::Apply`]: The password is verified here. Apply then checks that it has not changed and that the user has
+//!   permission. Reads are checked and answered on one view after a ReadIndex.
+//! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
+//!   not affect the request. This is how etcd works.
 
 mod ask;
 mod decide;
@@ -29,14 +29,15 @@ pub(in crate::api) use ask::{Ask, Presented, Stamp, V2Error};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Longest body, whatever requests over v3 may have: that of etcd, which has no other limit here.
+/// Maximum size of a v2 request body, unless `--max-request-bytes` is larger. The value is etcd's, which has no other
+/// limit for v2.
 const BODY_BYTES_MAX: usize = 10 << 20;
 
-/// How often a request is looked at again because the password that it was compared with has changed meanwhile.
+/// Maximum number of attempts for a request whose user's password changes between verification and apply.
 const ROUNDS_MAX: usize = 8;
 
 impl Api {
-    /// A request that begins now.
+    /// Creates the context of a v2 request that starts now.
     pub(in crate::api) fn v2_ask(&self, auth: V2Auth, who: Presented, id: String) -> Ask {
         Ask {
             auth,
@@ -46,12 +47,13 @@ impl Api {
         }
     }
 
-    /// Deadline of a request that begins now.
+    /// Returns the deadline of a v2 request that starts now.
     pub(in crate::api) fn v2_deadline(&self) -> Instant {
         Instant::now() + self.node.config().request_timeout()
     }
 
-    /// Changes a key. Gives the change, and whether the client may know what was there before.
+    /// Writes or deletes a v2 key. Returns the change event, whether the client may see the previous value, and the
+    /// indexes for the response headers.
     pub(in crate::api) async fn v2_write(
         &self,
         ask: &Ask,
@@ -63,7 +65,7 @@ impl Api {
         }
     }
 
-    /// Changes users, roles or the switch.
+    /// Changes v2 users or roles, or enables or disables v2 auth.
     pub(in crate::api) async fn v2_change(
         &self,
         ask: &Ask,
@@ -75,8 +77,8 @@ impl Api {
         }
     }
 
-    /// Reads a key or a directory; `quorum` asks for what no majority knows better, which others get as well unless the receiver
-    /// decides.
+    /// Reads a v2 key or directory. `quorum` requests a linearizable read. It only matters with `V2Auth::Receiver`,
+    /// because all reads are linearizable with `V2Auth::Apply`.
     pub(in crate::api) async fn v2_read(
         &self,
         ask: &Ask,
@@ -97,7 +99,7 @@ impl Api {
         Ok((shown?, Stamp::of(&view)))
     }
 
-    /// Reads what administrators may read.
+    /// Identifies the caller and runs a read of v2 users or roles, which only administrators may see.
     pub(in crate::api) async fn v2_look<T>(
         &self,
         ask: &Ask,
@@ -109,39 +111,39 @@ impl Api {
         Ok(look(view.state.v2(), &caller)?)
     }
 
-    /// The cluster's id.
+    /// Returns the cluster id.
     pub(in crate::api) fn v2_cluster_id(&self) -> u64 {
         self.node.config().cluster_id
     }
 
-    /// Longest body.
+    /// Returns the maximum size of a v2 request body, in bytes.
     pub(in crate::api) fn v2_body_bytes_max(&self) -> usize {
         BODY_BYTES_MAX.max(self.node.config().max_request_bytes)
     }
 
-    /// What has been done over this API since the member started, under etcd's names.
+    /// Returns the counters of v2 operations since the member started, with etcd's names.
     pub(in crate::api) fn v2_numbers(&self) -> Vec<(String, u64)> {
         self.node.metrics().entries.v2.numbers()
     }
 
-    /// Who the members are, by id.
+    /// Returns all members with their ids.
     pub(in crate::api) fn v2_members(&self) -> Vec<(u64, MemberRecord)> {
         let view = self.node.view();
         let members = view.state.members();
         members.map(|(id, member)| (id, member.clone())).collect()
     }
 
-    /// The ids of the leader, 0 if none is known, and of this member.
+    /// Returns the id of the leader (0 if unknown) and the id of this member.
     pub(in crate::api) fn v2_leader(&self) -> (u64, u64) {
         (self.node.status().leader, self.node.member_id())
     }
 
-    /// Whether users and roles decide.
+    /// Whether v2 auth is enabled.
     pub(in crate::api) async fn v2_auth_enabled(&self, ask: &Ask) -> Result<bool, V2Error> {
         Ok(self.v2_view(ask).await?.state.v2().auth_enabled())
     }
 
-    /// What is stored of a password.
+    /// Hashes a password for storage.
     pub(in crate::api) async fn v2_hash(
         &self,
         ask: &Ask,
@@ -151,14 +153,14 @@ impl Api {
         Ok(self.passwords.hash(password, ask.deadline).await?)
     }
 
-    /// When something ends that is to live for so many seconds, nanoseconds since 1970.
+    /// Returns the expiry time for a TTL that starts now, in nanoseconds since the Unix epoch.
     pub(in crate::api) fn v2_end(&self, ttl_secs: u64) -> i64 {
         let ttl = i64::try_from(ttl_secs).unwrap_or(i64::MAX);
         let now = self.clock.unix_nanos();
         now.saturating_add(ttl.saturating_mul(1_000_000_000))
     }
 
-    /// How many seconds are left until then, and when that is in words.
+    /// Returns the seconds left until an expiry time, rounded up, and that time in RFC 3339 format.
     pub(in crate::api) fn v2_time_left(&self, end: i64) -> (i64, String) {
         let left = end.saturating_sub(self.clock.unix_nanos());
         (
@@ -167,7 +169,8 @@ impl Api {
         )
     }
 
-    /// A view to look at: one that is not older than the request, unless the receiver decides by what it knows.
+    /// Returns the view for a v2 request: a linearizable one with `V2Auth::Apply`, and the current local one with
+    /// `V2Auth::Receiver`.
     async fn v2_view(&self, ask: &Ask) -> Result<Arc<View>, V2Error> {
         match ask.auth {
             V2Auth::Apply => Ok(self.node.barrier(ask.deadline).await?),
@@ -186,7 +189,7 @@ impl Api {
     }
 
     async fn v2_proposed(&self, ask: &Ask, op: V2Op) -> Result<(Done, Stamp), V2Error> {
-        // Whoever says no name needs no comparison, and the log knows best.
+        // Without a password there is nothing to verify here, so the local view is enough.
         let view = match ask.who {
             Presented::Nothing | Presented::Certificate(_) => self.node.view(),
             Presented::Password(..) | Presented::Malformed => self.v2_view(ask).await?,
@@ -222,7 +225,7 @@ impl Api {
             raft_index: outcome.index,
             raft_term: outcome.term,
         };
-        // What the receiver has decided it also answers.
+        // If the receiving member planned an auth change, it also supplies the response.
         Ok((answer.map_or(done, Done::Changed), stamp))
     }
 

@@ -1,31 +1,31 @@
-//! What a member tells of itself and of its followers over the v2 API.
+//! Statistics about this member and its followers, for `/v2/stats`.
 
 use crate::api::service::Api;
 use crate::platform::rfc3339;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// About this member.
+/// Statistics about this member, for `/v2/stats/self`.
 pub(in crate::api) struct OwnNumbers {
-    /// When it started.
+    /// Start time of the member, in RFC 3339 format.
     pub(in crate::api) started: String,
-    /// Since when it knows the leader that there is.
+    /// Time at which this member learned of the current leader, in RFC 3339 format.
     pub(in crate::api) leads_since: String,
-    /// How long that is, as Go writes it.
+    /// Time since this member learned of the current leader, formatted as a Go duration.
     pub(in crate::api) leads_for: String,
-    /// Raft's messages with entries from all others.
+    /// Number of raft append messages received from all peers.
     pub(in crate::api) appends_received: u64,
-    /// Likewise to all others.
+    /// Number of raft append messages sent to all peers.
     pub(in crate::api) appends_sent: u64,
 }
 
-/// About one follower.
+/// Statistics about one follower, for `/v2/stats/leader`.
 pub(in crate::api) struct FollowerNumbers {
-    /// How long it takes to answer heartbeats, in milliseconds, under etcd's names.
+    /// Heartbeat round-trip statistics in milliseconds, with etcd's names.
     pub(in crate::api) latency: [(&'static str, f64); 5],
-    /// How often it has answered.
+    /// Number of heartbeats that the follower has answered.
     pub(in crate::api) answered: u64,
-    /// Messages to it that got lost.
+    /// Number of messages to the follower that were dropped.
     pub(in crate::api) lost: u64,
 }
 
@@ -60,7 +60,7 @@ impl Api {
     }
 }
 
-/// `1h2m3.5s`.
+/// Formats a duration in Go's syntax, such as `1h2m3.5s`.
 fn in_go(time: Duration) -> String {
     let (seconds, nanos) = (time.as_secs(), time.subsec_nanos());
     let fraction = format!(".{nanos:09}");

@@ -1,4 +1,5 @@
-//! Watches over the v2 API: the next change of a key, or of all below it, from those that the state still tells.
+//! Watches of the v2 API. A watch returns the next changes of a key or subtree from the event history that the state
+//! retains.
 
 use super::ask::{Ask, Stamp, V2Error};
 use crate::api::service::Api;
@@ -7,19 +8,19 @@ use crate::platform::Watched;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{Caller, Event, Scope};
 
-/// An open watch.
+/// An open watch of the v2 API.
 pub(in crate::api) struct Watch {
     node: Node,
-    /// Who watches; where the receiver has decided, somebody who may always go on.
+    /// The caller that owns the watch. With `V2Auth::Receiver`, it is pre-authorised and passes all later checks.
     caller: Caller,
     scope: Scope,
-    /// Number of the first change that has not been looked at.
+    /// Index of the first change that has not been examined yet.
     next: u64,
     closing: Watched<bool>,
 }
 
 impl Api {
-    /// Watches from change `index` on, or from now on.
+    /// Opens a v2 watch that starts at change `index`, or at the next change if `index` is `None`.
     pub(in crate::api) async fn v2_watch(
         &self,
         ask: &Ask,
@@ -35,7 +36,7 @@ impl Api {
         self.v2_served(ask, &view);
         let stamp = Stamp::of(&view);
         let next = index.unwrap_or(stamp.index + 1);
-        // Whoever asks for what is told no more learns that at once.
+        // Fail immediately if the requested index is no longer in the event history.
         view.state.v2().told(&caller, &scope, next)?;
         self.node.metrics().entries.v2.watch();
         let watch = Watch {
@@ -56,7 +57,8 @@ impl Drop for Watch {
 }
 
 impl Watch {
-    /// The next change; `None` once the client may watch no more, has fallen behind what is told, or the member stops.
+    /// Waits for the next change. Returns `None` if the client has lost its permission, the watch has fallen behind the
+    /// event history, or the member stops.
     pub(in crate::api) async fn next(&mut self) -> Option<Event> {
         loop {
             let next = self.next;
@@ -67,7 +69,8 @@ impl Watch {
                 view = self.node.view_that(enough) => view?,
             };
             let v2 = view.state.v2();
-            // Decided on the state that has the change, whatever was allowed when the watch began.
+            // The permission is checked again on a state that contains the change, regardless of what was allowed when
+            // the watch was opened.
             match v2.told(&self.caller, &self.scope, next).ok()? {
                 Some((index, event)) => {
                     self.next = index + 1;

@@ -1,4 +1,4 @@
-//! The messages that a watch's client gets (`server/etcdserver/api/v3rpc/watch.go`).
+//! Builds the responses of the Watch service, following etcd's `server/etcdserver/api/v3rpc/watch.go`.
 
 use super::super::call::Failure;
 use super::super::error::ApiError;
@@ -12,29 +12,29 @@ use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
 use prost::Message as _;
 
-/// Size at which an answer ends, bytes.
+/// Size in bytes at which a watch response is considered full.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// One answer. Why a watch has ended is spelled by whoever puts it on the wire.
+/// A watch response, with the cancel reason still in structured form. The transport layer formats the reason.
 pub(in crate::api) struct Answer {
     pub(in crate::api) message: pb::WatchResponse,
     pub(in crate::api) reason: Option<Reason>,
 }
 
-/// Why a watch ended, or was never opened.
+/// Reason why a watch was cancelled or could not be created.
 pub(in crate::api) enum Reason {
-    /// Etcd's text as it is.
+    /// One of etcd's reason texts, which is sent unchanged.
     Text(&'static str),
-    /// An error, as calls get it.
+    /// An API error, which is formatted like the status of a failed call.
     Refused(Box<Failure>),
 }
 
-/// What of the changes a watch wants to hear.
+/// The event filters and response options that a client chose for a watch.
 pub(super) struct Wishes {
     puts: bool,
     deletions: bool,
     prev_kv: bool,
-    /// A revision may come in several answers.
+    /// Whether the events of one revision may be split across several responses.
     fragment: bool,
 }
 
@@ -100,10 +100,11 @@ pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> Answer {
     })
 }
 
-/// The changes in as few answers as their size allows. A revision is in one answer, unless the client takes fragments.
+/// Packs changes into as few watch responses as the size limit allows. The events of one revision stay in one response,
+/// unless the client accepts fragments.
 ///
 /// # Errors
-/// The store's.
+/// Returns an error if reading a previous value from the store fails.
 pub(super) fn told(
     header: &pb::ResponseHeader,
     id: i64,
@@ -179,7 +180,7 @@ fn event(
     })
 }
 
-/// The pair as it was before the revision; none if that has been compacted.
+/// Returns the key-value pair as it was just before revision `at`, or `None` if that revision has been compacted.
 fn previous(
     at: KvRevision,
     record: &KvRecord,
@@ -194,7 +195,7 @@ fn previous(
         revision,
         ..Range::default()
     };
-    // Whoever may have the event may have this: the right to read the key has been checked.
+    // No further check is needed, because the watcher's permission to read this key was already checked.
     let found = view.state.range(&Caller::INTERNAL, &before, &view.values)?;
     Ok(found.kvs.into_iter().next().map(key_value))
 }

@@ -1,5 +1,5 @@
-//! The Watch service: one session for each client's stream. It takes the client's messages and gives answers one by one, as
-//! the client fetches them, so that a slow client keeps nobody waiting but itself.
+//! The Watch service. Each client stream has one session, which handles the client's requests and produces responses
+//! only as the client reads them. A slow client therefore never blocks other clients.
 
 mod answers;
 
@@ -21,28 +21,30 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// The id in answers that concern no watch, or all of a stream.
+/// Watch id for responses that belong to no single watch: a failed create, or a progress notification for the whole
+/// stream.
 const NO_WATCH: i64 = -1;
 
-/// A client's stream.
+/// Server-side state of one client's watch stream, with all watches that are open on it.
 pub(in crate::api) struct Session<M, B> {
     api: Arc<Api>,
-    /// What the client asks; `None` once it has nothing more to ask, and the end when it has gone.
+    /// The client's requests. An item of `None` means that the client has half-closed the stream. The end of this
+    /// stream means that the client has disconnected.
     messages: M,
-    /// The client has nothing more to ask.
+    /// Whether the client has half-closed the stream and will send no more requests.
     has_asked_all: bool,
     /// Starts a call with the credential that opened the stream.
     begin: B,
     stream: WatchStream,
-    /// Open watches by the client's ids.
+    /// Open watches, keyed by the watch id that the client sees.
     watches: BTreeMap<i64, Watch>,
-    /// The client's ids by our numbers.
+    /// Maps the node's internal watch numbers to the watch ids that the client sees.
     ids: BTreeMap<u64, i64>,
     next_id: i64,
-    /// Watches that read the store, each from a revision on.
+    /// Watches that are catching up from the store, as pairs of watch id and next revision to read.
     behind: VecDeque<(i64, i64)>,
     ready: VecDeque<Answer>,
-    /// The client wants to hear how far all its watches are.
+    /// Whether the client has requested a progress notification for the whole stream that has not been sent yet.
     progress_wanted: bool,
     next_progress: Instant,
 }
@@ -51,13 +53,13 @@ struct Watch {
     number: u64,
     range: RawRange,
     wishes: Wishes,
-    /// First revision that the client asked for, or 0.
+    /// Start revision that the client requested, or 0 to start at the current revision.
     start_revision: i64,
-    /// Say how far it is when nothing happens.
+    /// Whether the client wants periodic progress notifications while the watch is idle.
     progress_notify: bool,
-    /// Whether it has been told something since the last round of progress.
+    /// Whether events were sent to this watch since the last progress interval.
     told: bool,
-    /// Nothing after this revision is delivered, and why.
+    /// Set once the watch must end: the last revision that may be delivered, and the reason.
     ended: Option<(i64, ApplyError)>,
 }
 
@@ -84,10 +86,11 @@ where
         }
     }
 
-    /// The next answer; `None` once the client has gone, or there is nothing that it could still hear of.
+    /// Returns the next response. Returns `None` once the client has disconnected, or has half-closed the stream and
+    /// has no open watches.
     ///
     /// # Errors
-    /// The store's.
+    /// Returns an error if reading from the store fails, or if a snapshot with auth changes interrupted the stream.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<Answer>, Failure> {
         let answer = self.answer().await;
         answer.or_else(|error| {
@@ -107,7 +110,8 @@ where
             if self.has_asked_all && self.watches.is_empty() {
                 return Ok(None);
             }
-            // Also while there is no end of news: one of these messages may want an end of it.
+            // Poll for requests before events, so that a cancel request is handled even under a constant flow of
+            // events.
             if let Some(message) = self.messages.next().now_or_never() {
                 match message {
                     Some(message) => self.take(message).await,
@@ -151,13 +155,13 @@ where
                 self.ready.push_back(answer);
             }
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
-            // Without a watch there is nobody to hear it.
+            // A progress request on a stream without watches is ignored.
             Some(RequestUnion::ProgressRequest(_)) => self.progress_wanted = !self.ids.is_empty(),
             None => {}
         }
     }
 
-    /// Ends a watch at its client's wish; what is unknown has no answer.
+    /// Cancels a watch at the client's request. An unknown watch id gets no response.
     fn cancel(&mut self, id: i64) {
         if self.close(id) {
             let header = self.api.view_header(&self.stream.view());
@@ -174,7 +178,7 @@ where
             let text = "etcdserver: mvcc: required revision has been compacted";
             return Ok(self.refuse(Reason::Text(text)));
         }
-        // Who asks is found out before the decision, which is taken on a view that is not older.
+        // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
@@ -210,7 +214,7 @@ where
         Ok(created(self.api.view_header(&view), id, None))
     }
 
-    /// The new watch's id, or why it can have none.
+    /// Returns the id for a new watch, or etcd's error text if the range is empty or the requested id is in use.
     fn id(
         &mut self,
         message: &pb::WatchCreateRequest,
@@ -282,7 +286,8 @@ where
         self.ready.extend(answers);
     }
 
-    /// Reads the next changes for a watch from the store, or lets it go on with what comes.
+    /// Reads the next batch of events for a lagging watch from the store, or switches the watch to live events once it
+    /// has caught up.
     fn read(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
         let Some(watch) = self.watches.get_mut(&id) else {
             return Ok(());
@@ -318,7 +323,8 @@ where
         Ok(())
     }
 
-    /// Ends a watch that has been told everything that it may know.
+    /// Cancels a watch if it is marked as ended. Call this only after all events that the watch may see have been
+    /// queued.
     fn end(&mut self, id: i64, view: &View) {
         let ended = self
             .watches
@@ -336,10 +342,11 @@ where
         }
     }
 
-    /// Sends a progress notification for one watch, or for the whole stream with [`NO_WATCH`], if every event has been sent.
+    /// Sends a progress notification for one watch, or for the whole stream with [`NO_WATCH`], if all events have been
+    /// sent. Returns whether the notification was queued.
     ///
-    /// Clients resume a broken watch after the last revision that they were told. A notification below a watch's start revision
-    /// would therefore move the watch back, and is withheld.
+    /// Clients resume a broken watch after the last revision that they received. A notification below a watch's start
+    /// revision would move the watch back, so it is withheld.
     fn progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.behind.is_empty()) else {
             return false;

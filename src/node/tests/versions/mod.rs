@@ -1,4 +1,4 @@
-//! Members of different age in one cluster.
+//! Tests of clusters whose members have different versions.
 
 use super::cluster::{Cluster, PATIENCE, read, simulate, write};
 use crate::node::{Hindrance, Node, NodeError, Outcome};
@@ -17,7 +17,7 @@ async fn propose(node: &Node, op: Op) -> Result<Outcome, NodeError> {
     node.propose(command, Instant::now() + PATIENCE).await
 }
 
-/// Something that the oldest members cannot read.
+/// Returns an operation that members of the oldest version cannot decode.
 fn newer(value: &str) -> Op {
     let path = v2::Path::new(value).unwrap();
     Op::V2(Box::new(v2::Command {
@@ -26,7 +26,7 @@ fn newer(value: &str) -> Op {
     }))
 }
 
-/// Something that some of the oldest members would decide otherwise.
+/// Returns an operation that some builds of the oldest version would apply differently.
 fn ambiguous() -> Op {
     let (id, alarm, active) = (9, Alarm::NoSpace, false);
     Op::Member(MemberOp::Alarm(AlarmChange { id, alarm, active }))
@@ -58,7 +58,7 @@ fn what_older_members_cannot_read_waits_until_all_are_upgraded() {
                 }
             }
         }
-        // It is not asked for: whoever waits a moment needs nothing else.
+        // The cluster version rises automatically after a short wait.
         let node = cluster.node(1).await;
         let patience = Instant::now() + PATIENCE;
         while node.view().state.version() == OLD {
@@ -89,7 +89,7 @@ fn the_version_does_not_rise_while_a_member_is_away() {
         sleep(PATIENCE).await;
         let node = cluster.node(1).await;
         assert_eq!(node.view().state.version(), OLD);
-        // It comes back as it was, and understands everything.
+        // The member returns with its old version and can still apply every entry.
         cluster.restart(3);
         write(&node, "k", "v").await.unwrap();
         cluster.converge().await;

@@ -1,4 +1,4 @@
-//! The register in a real file.
+//! The register, stored in a real file.
 
 use crate::platform::disk::file::{directory, named, private_file};
 use crate::platform::disk::slot::{REGISTER_BYTES, Slot};
@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Where the second slot begins: on the next page, and the next sector of any disk.
+/// Offset of the second slot. It is on a different page from the first, and in a different sector on any disk.
 const SLOT_STEP: u64 = 4096;
 
-/// Between two syncs: the disk has better things to do, and whoever waits for it would wait for these as well.
+/// Pause between two syncs of the register, so that they rarely delay the syncs that requests wait for.
 #[cfg(not(simulated))]
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -26,9 +26,9 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Since [`FileRegister::replace`].
+    /// The open file, set by [`FileRegister::replace`].
     file: Option<Arc<File>>,
-    /// Which slot is written next.
+    /// Index of the slot to write next.
     next: u64,
     syncing: bool,
     waiting: Option<Slot>,
@@ -87,7 +87,8 @@ impl FileRegister {
     }
 }
 
-/// A thread of the runtime's awaits the disk. Without a runtime there is none, and nobody who is in a hurry.
+/// Syncs the register on a blocking thread of the runtime. Without a runtime no requests are waiting, so it syncs
+/// inline.
 fn behind(shared: Arc<Shared>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
@@ -98,7 +99,7 @@ fn behind(shared: Arc<Shared>) {
 }
 
 impl Shared {
-    /// Syncs what has been written, and what was waiting for that, until nothing waits after a `pause`.
+    /// Syncs the last write, sleeps for `pause`, and repeats with the queued content until none is left.
     fn sync(&self, pause: Duration) {
         loop {
             let file = self.state().file.clone();
@@ -139,13 +140,14 @@ impl State {
     }
 }
 
-/// Written under another name and renamed, so that a crash leaves the old file or the new one.
+/// Creates the register file under a temporary name and renames it, so that a crash leaves either the old or the new
+/// file.
 fn replace(path: &Path, content: Slot) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = private_file().open(&name)?;
     file.set_len(0)?;
-    // Its full length from the beginning: a later sync has only bytes to make durable.
+    // Give the file its full length up front, so that later syncs need no metadata update.
     file.set_len(2 * SLOT_STEP)?;
     for at in 0..2 {
         file.seek(SeekFrom::Start(at * SLOT_STEP))?;
@@ -192,7 +194,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let register = FileRegister::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
-        // As after a write whose sync has not finished.
+        // Simulate a write whose sync is still in progress.
         register.0.state().write([2; REGISTER_BYTES]).unwrap();
         register.0.state().syncing = true;
         for content in [3, 4] {

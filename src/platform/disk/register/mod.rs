@@ -1,7 +1,8 @@
-//! A small value beside the store, for what the store cannot say of itself.
+//! A small durable value in a file next to the store, for facts that the store cannot verify itself, such as its commit
+//! count.
 //!
-//! Two slots are written in turn, each only once the sync of the other has finished: whatever is torn by a crash, one of
-//! them is whole. A slot's content, its checksum included, is the caller's.
+//! The register has two slots that are written alternately, each only after the sync of the other has completed. A
+//! crash can therefore tear at most one slot. The caller defines the contents of a slot, including its checksum.
 
 pub(super) mod file;
 
@@ -11,7 +12,7 @@ use super::slot::Slot;
 use file::FileRegister;
 use std::io;
 
-/// The open register of one boot.
+/// A small durable value next to the store, kept in two alternately written slots. The handle is valid for one boot.
 #[derive(Debug)]
 pub struct Register(pub(super) Medium);
 
@@ -26,10 +27,10 @@ pub(super) enum Medium {
 }
 
 impl Register {
-    /// Both slots; `None` if there has never been a register. What is missing of a file that is too short is zero.
+    /// Reads both slots, or returns `None` if the register has never been created. A short file is padded with zeros.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn read(&self) -> io::Result<Option<[Slot; 2]>> {
         match &self.0 {
             Medium::File(file) => file.read(),
@@ -38,11 +39,11 @@ impl Register {
         }
     }
 
-    /// Makes `content` what both slots hold, durably and at once, whatever there was before. To be called once in a boot,
-    /// before the first [`Register::set`].
+    /// Atomically and durably sets both slots to `content`. Call this once per boot, before the first
+    /// [`Register::set`].
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn replace(&self, content: Slot) -> io::Result<()> {
         match &self.0 {
             Medium::File(file) => file.replace(content),
@@ -51,11 +52,11 @@ impl Register {
         }
     }
 
-    /// Writes `content` and leaves its sync to run behind. While an earlier sync runs, the newest content waits for its
-    /// end; what it takes the place of is never written.
+    /// Writes `content` and syncs it in the background. While an earlier sync is in progress, only the latest content
+    /// is queued, and any content that it supersedes is never written.
     ///
     /// # Errors
-    /// This write failed, or the sync of an earlier one did.
+    /// Returns an error if this write or the sync of an earlier write failed.
     pub fn set(&self, content: Slot) -> io::Result<()> {
         match &self.0 {
             Medium::File(file) => file.set(content),

@@ -1,31 +1,33 @@
-//! Lets in clients that name a URL where HTTP/2 has a host.
+//! Accepts clients that send a URL instead of a host as the HTTP/2 `:authority`.
 //!
-//! etcd's Go clients of release 3.4, `etcdctl` among them, send `http://127.0.0.1:2379` as `:authority` where they ask one
-//! member alone and were given its URL. h2 refuses that before anybody sees the request, and nothing can be set about it. So
-//! the first request of a connection is looked at before h2 reads it, and `http://` becomes what may stand before a host:
-//! `http-@127.0.0.1:2379`. Huffman's code for the two is equally long, so that nothing else in the frame changes. What the
-//! client may refer to later is one byte smaller in h2's table than in the client's own, so h2 forgets it no sooner.
+//! etcd's Go clients of release 3.4, including `etcdctl`, send `http://127.0.0.1:2379` as `:authority` when they call a
+//! single member by its URL. h2 rejects this before the server sees the request, and has no setting to allow it. This
+//! module therefore inspects the first request of a connection before h2 reads it, and turns `http://` into a valid
+//! userinfo prefix: `http-@127.0.0.1:2379`. Both have Huffman codes of the same length, so the rest of the frame is
+//! unchanged. The HPACK entry is one byte smaller in h2's dynamic table than in the client's, so h2 never evicts it
+//! earlier than the client does.
 
 use std::ops::Range;
 use tokio::io::ReadBuf;
 
-/// What a client begins with.
+/// The connection preface that every HTTP/2 client sends first.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Length of what stands before each frame: its length in three bytes, its kind, its flags, its stream in four.
+/// Size of an HTTP/2 frame header: length (3 bytes), type, flags and stream id (4 bytes).
 const FRAME_HEADER_BYTES: usize = 9;
 
-/// Most that is held back until all of a frame is there: the longest frame that every server takes.
+/// Maximum size of a frame that is buffered for inspection. Every HTTP/2 server accepts frames up to this size.
 const FRAME_BYTES_MAX: usize = 16_384;
 
-/// The kind of frame that opens a request, and its flags that put something before the headers.
+/// Frame type of HEADERS, which opens a request.
 const HEADERS: u8 = 1;
+/// Flags of a HEADERS frame that put extra fields before the header block.
 const PADDED_OR_PRIORITY: u8 = 0x28;
 
-/// The number of `:authority` among the names that HPACK knows from the start.
+/// Index of `:authority` in the HPACK static table.
 const AUTHORITY: usize = 1;
 
-/// Schemes and what takes their place, `http-@` and `https-@`, in Huffman's code: bits, from, to.
+/// Huffman-coded schemes and their replacements (`http-@` and `https-@`), as (length in bits, scheme, replacement).
 #[expect(clippy::unusual_byte_groupings, reason = "a group is a letter")]
 const SCHEMES: [(u32, u64, u64); 2] = [
     (
@@ -40,27 +42,27 @@ const SCHEMES: [(u32, u64, u64); 2] = [
     ),
 ];
 
-/// What a client speaks.
+/// The HTTP version that a client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::platform::net) enum Protocol {
     Http1,
     Http2,
 }
 
-/// The beginning of a connection, on its way from the client to h2. Everything comes out again in its order, and as it was
-/// but for the schemes.
+/// Filter for the first bytes from a client to h2. It rewrites a URL scheme in `:authority` and passes all other bytes
+/// through unchanged and in order.
 pub(super) struct Hosts {
-    /// What is left of the preface.
+    /// The part of the preface that has not been received yet.
     preface: &'static [u8],
-    /// Read, and not handed out yet.
+    /// Bytes that have been received but not passed on yet.
     bytes: Vec<u8>,
-    /// How many of them have been looked at.
+    /// Length of the prefix of `bytes` that has been inspected.
     seen: usize,
-    /// What is still to come of a frame that nobody looks into.
+    /// Remaining length of the current frame, which is passed through without further inspection.
     skipped: usize,
-    /// The client has sent a scheme, so it may send another.
+    /// Whether the client has sent a scheme, in which case later requests are inspected too.
     found: bool,
-    /// Nothing is looked at any more.
+    /// Whether inspection has ended.
     over: bool,
 }
 
@@ -76,7 +78,8 @@ impl Hosts {
         }
     }
 
-    /// What the client speaks, once that is known: whoever does not begin with the preface speaks HTTP/1.1, or nonsense.
+    /// Returns the client's protocol once it is known. Any input that does not start with the HTTP/2 preface is treated
+    /// as HTTP/1.1.
     pub(super) fn protocol(&self) -> Option<Protocol> {
         match (self.preface, self.over) {
             ([], _) => Some(Protocol::Http2),
@@ -85,14 +88,14 @@ impl Hosts {
         }
     }
 
-    /// Takes what was read; nothing, if that was the end.
+    /// Adds bytes read from the client. An empty slice means the end of the stream.
     pub(super) fn take(&mut self, bytes: &[u8]) {
         self.over |= bytes.is_empty();
         self.bytes.extend_from_slice(bytes);
         while !self.over && self.look() {}
     }
 
-    /// Hands out what has been looked at; gives whether there was any.
+    /// Moves inspected bytes into `buffer`. Returns whether any were available.
     pub(super) fn hand_out(&mut self, buffer: &mut ReadBuf<'_>) -> bool {
         let ready = if self.over {
             self.bytes.len()
@@ -106,12 +109,13 @@ impl Hosts {
         ready > 0
     }
 
-    /// Whether the rest may go its way without a look, once everything has been handed out.
+    /// Returns whether inspection has ended, so that the stream can be read directly once the buffered bytes are
+    /// drained.
     pub(super) fn is_over(&self) -> bool {
         self.over
     }
 
-    /// Looks at the next piece; gives whether there was a whole one.
+    /// Inspects the next preface byte or frame. Returns `false` if more input is needed or the preface does not match.
     fn look(&mut self) -> bool {
         let unseen = &mut self.bytes[self.seen..];
         let Some(next) = unseen.first() else {
@@ -152,12 +156,12 @@ impl Hosts {
     }
 }
 
-/// Replaces the scheme in a block of headers; gives whether there was one.
+/// Replaces the scheme in the `:authority` of a header block. Returns whether there was one.
 fn mend(block: &mut [u8]) -> bool {
     let Some(value) = authority(block) else {
         return false;
     };
-    // No host with a port is shorter, once there is a scheme before it.
+    // A scheme followed by a host and port takes at least 8 bytes.
     let Some(start) = block[value].first_chunk_mut::<8>() else {
         return false;
     };
@@ -172,13 +176,13 @@ fn mend(block: &mut [u8]) -> bool {
     false
 }
 
-/// Where the authority stands in a block of headers (RFC 7541, section 6), if it does and is in Huffman's code. What the
-/// table knows need not be known for that: each field says how long it is.
+/// Returns the byte range of the `:authority` value in a header block (RFC 7541, section 6), if it is present and
+/// Huffman-coded. The dynamic table is not needed for this, because each field encodes its own length.
 fn authority(block: &[u8]) -> Option<Range<usize>> {
     let mut rest = block;
     loop {
         let name = match *rest.first()? {
-            // A field that both ends know, or the table's new size.
+            // An indexed field, or a dynamic table size update.
             0x80.. => number(&mut rest, 0x7f).map(|_| None),
             0x20..0x40 => number(&mut rest, 0x1f).map(|_| None),
             0x40..0x80 => number(&mut rest, 0x3f).map(Some),
@@ -197,7 +201,8 @@ fn authority(block: &[u8]) -> Option<Range<usize>> {
     }
 }
 
-/// Passes a number (RFC 7541, section 5.1) that begins in the bits of `most`. One beyond any frame's length is none.
+/// Consumes an HPACK integer (RFC 7541, section 5.1) whose prefix has the bit mask `most`. Returns `None` if it is
+/// truncated or too large for any frame.
 fn number(rest: &mut &[u8], most: u8) -> Option<usize> {
     let mut next = || {
         let (first, others) = rest.split_first()?;
@@ -218,7 +223,7 @@ fn number(rest: &mut &[u8], most: u8) -> Option<usize> {
     None
 }
 
-/// Passes a text (RFC 7541, section 5.2); gives its length.
+/// Consumes an HPACK string literal (RFC 7541, section 5.2) and returns its length.
 fn text(rest: &mut &[u8]) -> Option<usize> {
     let length = number(rest, 0x7f)?;
     *rest = rest.get(length..)?;
@@ -230,7 +235,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Huffman's code (RFC 7541, appendix B) of what stands in these hosts.
+    /// Huffman-encodes `text` (RFC 7541, appendix B). Supports only the characters that these tests use.
     fn coded(text: &str) -> Vec<u8> {
         let code = |letter| match letter {
             '0' => "00000",
@@ -264,11 +269,11 @@ mod tests {
         [&header, payload].concat()
     }
 
-    /// What a client sends that asks `host` twice, with its settings before, and with data.
+    /// Returns the bytes that a client sends for its preface, its settings and two requests with data to `host`.
     fn connection(host: &str) -> Vec<u8> {
         let host = coded(host);
         let length = 0x80 | u8::try_from(host.len()).unwrap();
-        // POST, http, a path and a field whose names are no numbers, then the host.
+        // POST, http, a path, a field with a literal name, and then the authority.
         let block = [
             b"\x83\x86\x44\x02/a\x00\x01b\x01c\x41",
             &[length][..],
@@ -279,7 +284,7 @@ mod tests {
         [PREFACE, &frame(4, &[]), &request, &request].concat()
     }
 
-    /// What comes out if the connection is read in parts of this size.
+    /// Feeds `sent` to the rewriter in chunks of `part` bytes and returns the output.
     fn passed(sent: &[u8], part: usize) -> Vec<u8> {
         let (mut hosts, mut passed) = (Hosts::new(), Vec::new());
         for part in sent.chunks(part).chain([&[][..]]) {

@@ -1,5 +1,5 @@
-//! How a connection begins: it is closed if its client does not begin to speak, its first bytes tell which HTTP it speaks, and
-//! hosts are what HTTP/2 wants them to be.
+//! Handles the start of a connection: closes it if the client stays silent, detects the HTTP version from the first
+//! bytes, and rewrites an `:authority` that HTTP/2 would reject.
 
 mod hosts;
 
@@ -11,24 +11,24 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-/// How much is read at a time while it is looked at.
+/// Number of bytes read at a time while the stream is being inspected.
 const PART_BYTES: usize = 4_096;
 
-/// A stream that has begun; what was read of it to know that comes out again, through [`Hosts`].
+/// A stream whose protocol has been detected. The bytes consumed for the detection are replayed through [`Hosts`].
 pub(super) struct FirstBytes<S> {
     stream: S,
-    /// `None` once nothing that comes needs a look.
+    /// The rewriter for incoming bytes, or `None` once the rest of the stream needs no inspection.
     hosts: Option<Hosts>,
 }
 
 impl<S: AsyncRead + Unpin> FirstBytes<S> {
-    /// Waits until the client's first bytes say what it speaks.
+    /// Reads from `stream` until its first bytes identify the protocol.
     ///
-    /// hyper waits for HTTP/2's preface without limit, so one byte and then silence would hold a connection for ever. The
-    /// limit is on the whole preface, not on the pause between two bytes.
+    /// hyper waits for the HTTP/2 preface without a timeout, so a client that sends one byte could hold a connection
+    /// forever. `limit` applies to the whole preface, not to the pause between two bytes.
     ///
     /// # Errors
-    /// The stream's own, and [`ErrorKind::TimedOut`].
+    /// Returns the stream's own error, or [`ErrorKind::TimedOut`].
     pub(super) async fn of(mut stream: S, limit: Duration) -> Result<(Protocol, Self)> {
         let mut hosts = Hosts::new();
         let begun = tokio::time::timeout(limit, async {

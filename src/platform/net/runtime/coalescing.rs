@@ -1,7 +1,7 @@
-//! Write coalescing: the answers of several calls of one HTTP/2 connection go to the socket together.
+//! Write coalescing: the responses to several calls on one HTTP/2 connection are written to the socket together.
 //!
-//! Each call has a task, which wakes the connection's task when it has a message. Tokio runs the task that was woken last
-//! before all others, so each message would cost a system call of its own, however many other calls are ready to answer.
+//! Each call has a task, which wakes the connection's task when it has a message. Tokio runs the most recently woken
+//! task first, so each message would otherwise cost its own system call, even if many other calls are ready to respond.
 
 use futures_util::FutureExt as _;
 use std::future::poll_fn;
@@ -9,18 +9,19 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// A connection with fewer open calls writes at once: it has little to gain, and its client waits.
+/// Minimum number of open calls at which a connection coalesces writes. With fewer, the gain is not worth the added
+/// latency.
 const CALLS_MIN: usize = 8;
 
-/// Spawns and counts the calls of one connection.
+/// An executor that spawns and counts the calls of one connection, so that their writes can be coalesced.
 #[derive(Clone, Default)]
 pub(in crate::platform::net) struct Coalescing {
-    /// Every open call holds a weak reference.
+    /// Counter of open calls, each of which holds a weak reference to it.
     calls: Arc<()>,
 }
 
 impl Coalescing {
-    /// Runs the connection. While it has many open calls, it lets the tasks that are ready go first whenever it is woken.
+    /// Drives `connection`. While many calls are open, it yields to other ready tasks once after each wake-up.
     pub(in crate::platform::net) async fn drive<F: Future>(&self, connection: F) -> F::Output {
         let mut connection = pin!(connection);
         let mut has_yielded = false;

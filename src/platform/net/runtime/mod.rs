@@ -1,4 +1,4 @@
-//! What hyper needs of a runtime, on tokio, real or simulated: tasks and timers. hyper-util's own know the real one only.
+//! hyper's executor and timer on top of real or simulated tokio. Those in hyper-util support only the real tokio.
 
 mod coalescing;
 
@@ -8,7 +8,7 @@ use crate::platform::Sleep;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-/// hyper's timer over tokio's, real or simulated. Without one, hyper's keepalive panics.
+/// A hyper timer on top of real or simulated tokio. hyper's keepalive panics without a timer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timer;
 
@@ -18,14 +18,14 @@ impl hyper::rt::Timer for Timer {
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        // hyper measures in std's `Instant`, which the simulation answers with virtual time.
+        // hyper uses std's `Instant`, which follows virtual time in a simulation.
         self.sleep(deadline.saturating_duration_since(Instant::now()))
     }
 }
 
 impl hyper::rt::Sleep for Sleep {}
 
-/// Spawns on tokio, real or simulated. hyper-util's own executor knows the real one only.
+/// A hyper executor that spawns on real or simulated tokio. The one in hyper-util supports only the real tokio.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Executor;
 

@@ -1,11 +1,11 @@
-//! Bulk loading: a tree is built from its leaves upwards, and no node is copied or split.
+//! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
 use super::keys::Keys;
 use super::{BRANCH_MAX, Child, KEY_BYTES_MAX, LEAF_MAX, Node, Tree};
 use crate::state::kv::version::Latest;
 
 impl Tree {
-    /// The tree of keys that come in order, none twice.
+    /// Builds a tree from keys that are sorted and distinct.
     pub(in crate::state::kv) fn from_sorted<'k>(
         keys: impl Iterator<Item = (&'k [u8], Latest)>,
     ) -> Tree {
@@ -20,7 +20,7 @@ impl Tree {
     }
 }
 
-/// Packs `items` into nodes of at most `most`, and gives each node with its first key.
+/// Packs `items` into nodes of at most `most` items, and returns each node with its first key.
 fn level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,
@@ -31,7 +31,8 @@ fn level<'k, T>(
     while let Some(&(first, _)) = items.peek() {
         let (mut keys, mut packed) = (Vec::with_capacity(most), Vec::with_capacity(most));
         let mut bytes = 0;
-        // Two fit however long their keys are, so that each level is smaller than the one below it.
+        // A node always takes two items, however long their keys are, so that each level is smaller than the one below
+        // it.
         while keys.len() < most
             && let Some((key, item)) =
                 items.next_if(|(key, _)| keys.len() < 2 || bytes + key.len() <= KEY_BYTES_MAX)

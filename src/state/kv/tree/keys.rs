@@ -1,20 +1,20 @@
-//! Some keys in order, in one piece of memory: a million keys are a few ten thousand allocations, and a node that is copied
-//! shares the keys of the one that it came from.
+//! The sorted keys of a tree node, packed into one buffer. A million keys need only tens of thousands of allocations,
+//! and a copy of a node shares its keys with the original.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Keys in order, none twice. Clones share them.
+/// Sorted, distinct keys packed into one buffer. Clones share the buffer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
-    /// One behind the other.
+    /// The concatenated keys.
     bytes: Arc<[u8]>,
-    /// Where each one ends.
+    /// End offset of each key in `bytes`.
     ends: Arc<[u32]>,
 }
 
 impl Keys {
-    /// Copies keys that are in order.
+    /// Packs a copy of `keys`, which must be sorted.
     pub(super) fn new(keys: &[&[u8]]) -> Keys {
         let mut end = 0;
         let ends = keys.iter().map(|key| {
@@ -27,22 +27,22 @@ impl Keys {
         }
     }
 
-    /// How many there are.
+    /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// How long all of them are together.
+    /// Returns the total size of the keys in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The key at this place.
+    /// Returns the key at an index.
     pub(super) fn get(&self, place: usize) -> &[u8] {
         &self.bytes[self.start(place)..self.start(place + 1)]
     }
 
-    /// The place of `key`, or the one that it would get.
+    /// Binary search: returns `Ok` with the index of `key`, or `Err` with the index at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -56,7 +56,7 @@ impl Keys {
         Err(low)
     }
 
-    /// These keys with those of `places` replaced by `key`, or by none.
+    /// Returns a copy in which the keys in an index range are replaced by `key`, or removed if it is `None`.
     pub(super) fn replaced(&self, places: Range<usize>, key: Option<&[u8]>) -> Keys {
         let (start, end) = (self.start(places.start), self.start(places.end));
         let new = key.unwrap_or_default();
@@ -71,7 +71,7 @@ impl Keys {
         }
     }
 
-    /// These keys and the `others`, which all lie behind them.
+    /// Returns these keys followed by `others`, which must all sort after them.
     pub(super) fn joined(&self, others: &Keys) -> Keys {
         let behind = others.ends.iter();
         let behind = behind.map(|end| offset(*end as usize + self.bytes()));

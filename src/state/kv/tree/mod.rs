@@ -1,5 +1,5 @@
-//! The newest version of every key, in order of keys: a B+ tree whose clones share what has not changed since. Each node knows
-//! how many live keys lie below it and when the last of them changed, so that a range is counted without a look at each of its keys.
+//! A copy-on-write B+ tree that holds the latest version of every key. Each node stores the number of live keys below
+//! it and the revision of their last change, so a range can be counted without visiting each key.
 
 mod bulk;
 mod keys;
@@ -9,25 +9,25 @@ use super::version::Latest;
 use keys::Keys;
 use std::sync::Arc;
 
-/// Most keys of a leaf. A change copies one leaf and the branches above it.
+/// Maximum number of keys in a leaf. A change copies one leaf and the branches above it.
 const LEAF_MAX: usize = 64;
 
-/// Most children of a branch: each is one more place in memory to touch when it is copied.
+/// Maximum number of children of a branch. Copying a branch touches the memory of each child.
 const BRANCH_MAX: usize = 32;
 
-/// A leaf whose keys are longer than this together is split as well, unless it has only one.
+/// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
-/// A node that has lost keys, or children, is joined with its neighbour if both together have at most so many.
+/// After a removal, a node is merged with its neighbour if together they have at most this many keys or children.
 const JOINED_MAX: usize = BRANCH_MAX / 2;
 
-/// Keys with their newest versions. Clones share structure.
+/// B+ tree that maps each key to its latest version. Clones share structure.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tree {
     root: Child,
 }
 
-/// A node, and what is known of all that lies below it.
+/// A tree node with statistics about all keys below it.
 #[derive(Clone, Debug, Default)]
 struct Child {
     node: Arc<Node>,
@@ -41,8 +41,8 @@ enum Node {
         latest: Vec<Latest>,
     },
     Branch {
-        /// For each child a key that none of its own lies before, and all of the child before it do. The first one's is never
-        /// looked at.
+        /// Separator key of each child. It is at most the child's first key and greater than all keys of the previous
+        /// child. The separator of the first child is never used.
         from: Keys,
         children: Vec<Child>,
     },
@@ -57,13 +57,13 @@ impl Default for Node {
     }
 }
 
-/// What is known of some keys together.
+/// Aggregate statistics of the keys in a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Sum {
     live: usize,
-    /// Keys whose newest version says that they are gone.
+    /// Number of keys whose latest version is a tombstone.
     gone: usize,
-    /// Revision of the newest version.
+    /// Highest revision at which any of the keys changed.
     changed: i64,
 }
 
@@ -76,7 +76,7 @@ impl Sum {
         }
     }
 
-    /// With `new` in the place of `previous`, which was older.
+    /// Returns the statistics after the version `new` has replaced the older version `previous`.
     fn with(self, new: &Latest, previous: Option<&Latest>) -> Sum {
         let previous = previous.map(Sum::of).unwrap_or_default();
         let sum = self.and(Sum::of(new));
@@ -98,12 +98,12 @@ impl Sum {
 }
 
 impl Tree {
-    /// How many keys are alive.
+    /// Returns the number of live keys.
     pub(super) fn live(&self) -> usize {
         self.root.sum.live
     }
 
-    /// Takes note of the newest version of a key, which keeps the id that it has. Gives the one before it.
+    /// Sets the latest version of `key` and returns the previous one. An existing key keeps its id.
     pub(super) fn insert(&mut self, key: &[u8], latest: Latest) -> Option<Latest> {
         let (previous, split) = self.root.insert(key, latest);
         if let Some((from, right)) = split {
@@ -117,7 +117,7 @@ impl Tree {
         previous
     }
 
-    /// Forgets a key.
+    /// Removes a key from the tree.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.root.remove(key);
         while let Node::Branch { children, .. } = &*self.root.node
@@ -128,7 +128,7 @@ impl Tree {
     }
 }
 
-/// A new right neighbour, and the key that it begins from.
+/// Result of a possible node split: the new right sibling and its separator key.
 type Split = Option<(Box<[u8]>, Child)>;
 
 impl Child {
@@ -200,7 +200,7 @@ impl Child {
     }
 }
 
-/// Makes one of two neighbours if both are small.
+/// Merges the children at `left` and `left + 1` if they are small enough together.
 fn join(from: &mut Keys, children: &mut Vec<Child>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
@@ -256,8 +256,8 @@ impl Node {
         }
     }
 
-    /// Halves a node that has grown too large at this place. Keys that come in order fill one node after the other, so behind the
-    /// last place nothing is left free.
+    /// Splits a node if an insertion at index `grown` has made it too large. It is normally split in half. After an
+    /// insertion at the end, only the last item moves, so that sequential keys leave full nodes behind.
     fn split(&mut self, grown: usize) -> Split {
         let len = self.len();
         let (keys, most) = match self {
@@ -286,7 +286,7 @@ impl Node {
     }
 }
 
-/// Place of the child below which `key` lies, if anywhere.
+/// Returns the index of the child whose subtree would contain `key`.
 fn child_of(from: &Keys, key: &[u8]) -> usize {
     match from.search(key) {
         Ok(place) => place,
@@ -294,7 +294,7 @@ fn child_of(from: &Keys, key: &[u8]) -> usize {
     }
 }
 
-/// Takes off what lies from `at` on, and gives back the memory that it took.
+/// Splits off the items from `at` on, and frees the unused capacity of `list`.
 fn halved<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
     let behind = list.split_off(at);
     list.shrink_to_fit();

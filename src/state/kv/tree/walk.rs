@@ -1,10 +1,10 @@
-//! Walks over the keys of a range, and counts that need not walk.
+//! Lookups, range scans and range counts on the key tree.
 
 use super::{Child, Latest, Node, Tree, child_of};
 use crate::state::key_range::{KeyRange, UpperBound};
 use std::ops::ControlFlow;
 
-/// Where a walk begins and ends; none: with the first key, behind the last.
+/// Bounds of a scan: inclusive start and exclusive end. `None` means unbounded.
 #[derive(Clone, Copy, Debug, Default)]
 struct Ends<'k> {
     start: Option<&'k [u8]>,
@@ -22,7 +22,8 @@ impl<'k> Ends<'k> {
         }
     }
 
-    /// The same for one of the children from `first` to `last`: those between them lie within as a whole.
+    /// Returns the bounds for one of the scanned children `first` to `last`. The children in between are scanned
+    /// completely.
     fn of_child(self, place: usize, first: usize, last: usize) -> Ends<'k> {
         Ends {
             start: self.start.filter(|_| place == first),
@@ -32,7 +33,7 @@ impl<'k> Ends<'k> {
 }
 
 impl Tree {
-    /// The newest version of a key.
+    /// Returns the latest version of `key`, which may be a tombstone.
     pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&Latest> {
         let mut node = &*self.root.node;
         loop {
@@ -45,7 +46,7 @@ impl Tree {
         }
     }
 
-    /// Calls `visit` with the keys of a range that is not empty, in order, until it breaks off.
+    /// Calls `visit` in order for each key of `range`, until `visit` breaks. The range must not be empty.
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
@@ -54,7 +55,7 @@ impl Tree {
         let _ = self.root.visit(Ends::of(range), &mut visit);
     }
 
-    /// Calls `visit` with every key.
+    /// Calls `visit` for every key, in order.
     pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &Latest)) {
         let _ = self.root.visit(Ends::default(), &mut |key, latest| {
             visit(key, latest);
@@ -62,8 +63,8 @@ impl Tree {
         });
     }
 
-    /// Counts the keys of a range that is not empty that were alive at a revision. `was_alive` is asked about those that have changed
-    /// since, and their neighbours.
+    /// Counts the keys of `range` that existed at `revision`. The range must not be empty. `was_alive` is called only
+    /// for keys in leaves that have changed since `revision` or lie at an end of the range.
     pub(in crate::state) fn count(
         &self,
         range: &KeyRange,
@@ -73,14 +74,15 @@ impl Tree {
         self.root.count(Ends::of(range), revision, was_alive)
     }
 
-    /// The keys whose newest version says that they are gone, and is no newer than a revision.
+    /// Returns the keys whose latest version is a tombstone written at or before `revision`.
     pub(in crate::state) fn gone_before(&self, revision: i64) -> Vec<(Box<[u8]>, Latest)> {
         let mut gone = Vec::new();
         self.root.collect_gone(revision, &mut gone);
         gone
     }
 
-    /// Calls `visit` with the keys from `start` on, in order, until it breaks off. Skips the leaves that have no tombstone.
+    /// Calls `visit` in order for the keys from `start` on, until `visit` breaks. Skips leaves that contain no
+    /// tombstone.
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],
@@ -171,7 +173,7 @@ impl Child {
 }
 
 impl super::Keys {
-    /// Places of the first key within, and of the first behind.
+    /// Returns the start and exclusive end index of the keys within the bounds.
     fn places(&self, ends: Ends<'_>) -> (usize, usize) {
         let place = |key| self.search(key).unwrap_or_else(|place| place);
         let first = ends.start.map_or(0, place);

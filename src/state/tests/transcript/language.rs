@@ -1,9 +1,9 @@
-//! Reads transcripts. Anything that is not understood panics: a row that is skipped would be a test that cannot fail.
+//! Parser for transcripts. It panics on any unrecognised input, because a skipped row would be a test that cannot fail.
 
 use crate::state::*;
 use bytes::Bytes;
 
-/// One row.
+/// One row of a transcript: caller, command and expected result.
 pub(super) struct Row {
     pub(super) line: usize,
     pub(super) caller: String,
@@ -11,13 +11,13 @@ pub(super) struct Row {
     pub(super) result: String,
 }
 
-/// What a row asks for.
+/// A parsed transcript command.
 pub(super) enum Request {
     Apply(Op),
     Login(Login),
-    /// Names of tokens.
+    /// Refreshes the tokens with these names.
     Refresh(Vec<String>),
-    /// Names of tokens, each with the count that the proposer saw.
+    /// Expires the tokens with these names, each with the refresh count known to the proposer.
     Expire(Vec<(String, u64)>),
     Tokens,
     Get {
@@ -25,7 +25,7 @@ pub(super) enum Request {
         detailed: bool,
     },
     ReadTxn(Txn),
-    /// Id, and whether keys are asked for.
+    /// Reads the lease with this id, with its keys if the flag is set.
     Lease(i64, bool),
     Leases,
     Members,
@@ -40,7 +40,7 @@ pub(super) enum Request {
     Show,
 }
 
-/// `login USER [epoch=E] [jwt] [as TOKEN] [per-user=N] [total=N]`.
+/// A parsed `login USER [epoch=E] [jwt] [as TOKEN] [per-user=N] [total=N]` command.
 pub(super) struct Login {
     pub(super) name: UserName,
     pub(super) epoch: Option<u64>,
@@ -49,7 +49,7 @@ pub(super) struct Login {
     pub(super) limits: TokenLimits,
 }
 
-/// The rows of a transcript; empty lines and lines with `#` in front are skipped.
+/// Splits a transcript into rows, skipping empty lines and `#` comments.
 pub(super) fn rows(transcript: &str) -> Vec<Row> {
     let lines = transcript
         .lines()
@@ -75,7 +75,7 @@ fn row((line, text): (usize, &str)) -> Row {
     }
 }
 
-/// Understands a command.
+/// Parses the command of a row.
 pub(super) fn request(command: &str) -> Request {
     let mut words = Words {
         words: command.split_whitespace().collect(),
@@ -157,7 +157,7 @@ fn verb(words: &mut Words<'_>) -> Request {
     }
 }
 
-/// `alarms`, or a change: `alarm-raise ID nospace`, `alarm-end ID corrupt`.
+/// Parses `alarms`, `alarm-raise ID nospace` or `alarm-end ID corrupt`.
 fn about_alarms(word: &str, words: &mut Words<'_>) -> Request {
     let active = match word {
         "alarms" => return Request::Alarms,
@@ -195,7 +195,7 @@ fn about_members(word: &str, words: &mut Words<'_>) -> Request {
     }))
 }
 
-/// The words of a command, read one by one.
+/// A cursor over the words of a command.
 struct Words<'a> {
     words: Vec<&'a str>,
     at: usize,
@@ -212,14 +212,14 @@ impl<'a> Words<'a> {
         word
     }
 
-    /// Skips `word` if it comes next.
+    /// Consumes `word` if it comes next, and returns whether it did.
     fn skip(&mut self, word: &str) -> bool {
         let skipped = self.peek() == Some(word);
         self.at += usize::from(skipped);
         skipped
     }
 
-    /// The rest of the next word, if it starts with `name=`.
+    /// Consumes the next word if it has the form `name=value`, and returns the value.
     fn option(&mut self, name: &str) -> Option<&'a str> {
         let value = self.peek()?.strip_prefix(name)?.strip_prefix('=')?;
         self.at += 1;
@@ -231,7 +231,7 @@ impl<'a> Words<'a> {
             .map(|value| value.parse().expect("an option is a number"))
     }
 
-    /// Every word that is left.
+    /// Consumes and returns all remaining words.
     fn rest(&mut self) -> Vec<String> {
         let rest = self.words[self.at..].iter().map(|word| (*word).to_owned());
         let rest = rest.collect();
@@ -243,7 +243,7 @@ impl<'a> Words<'a> {
         self.next().parse().expect("a number")
     }
 
-    /// A member's id.
+    /// Parses the next word as a member id.
     fn id(&mut self) -> u64 {
         self.next().parse().expect("an id")
     }
@@ -278,7 +278,7 @@ fn bytes(word: &str) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// A key and, unless a keyword or an option comes next, a range end.
+/// Parses a key and, unless a keyword or an option comes next, a range end.
 fn raw_range(words: &mut Words<'_>) -> RawRange {
     let key = words.bytes();
     let ends = |word: &str| {
@@ -368,7 +368,7 @@ fn delete_range(words: &mut Words<'_>) -> DeleteRange {
     }
 }
 
-/// `[ compare ; … ] { op ; … } { op ; … }`, the last pair of braces being the failure branch.
+/// Parses `[ compare ; … ] { op ; … } { op ; … }`: comparisons, success branch and failure branch.
 fn txn(words: &mut Words<'_>) -> Txn {
     Txn {
         compares: list(words, "[", "]", compare),
@@ -402,7 +402,7 @@ fn txn_op(words: &mut Words<'_>) -> TxnOp {
     }
 }
 
-/// `field key [end] relation operand`.
+/// Parses a comparison: `field key [end] relation operand`.
 fn compare(words: &mut Words<'_>) -> Compare {
     let field = words.next();
     let range = raw_range(words);
@@ -429,7 +429,7 @@ fn compare(words: &mut Words<'_>) -> Compare {
     }
 }
 
-/// `token=count`.
+/// Parses an argument of `expire`: `token=count`.
 fn due(word: &str) -> (String, u64) {
     let (token, count) = word.split_once('=').expect("a due token is token=count");
     (

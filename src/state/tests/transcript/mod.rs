@@ -1,15 +1,16 @@
-//! Runs the transcripts in `testdata/`: each row says who asks for what, and what comes of it.
+//! Runs the transcripts in `testdata/`. Each row has a caller, a command and the expected result.
 //!
 //! ```text
 //! CALLER  COMMAND → RESULT
 //! ```
 //!
-//! Callers: `anon`; `internal`; `alice@4`, named by a certificate and resolved at auth revision 4 (`alice@` at the
-//! current one); `alice#t@4`, named by the token that a `login … as t` row made; `alice$3@4`, named by a signed token
-//! with claim 3. Words are separated by spaces; `''` is the empty word, `\0` and `\xff` are those bytes.
+//! Callers are `anon`; `internal`; `alice@4`, a certificate user resolved at auth revision 4 (`alice@` means the
+//! current revision); `alice#t@4`, a user with the simple token from a `login … as t` row; and `alice$3@4`, a user with
+//! a JWT that claims revision 3. Words are separated by spaces. `''` is the empty word, and `\0` and `\xff` stand for
+//! those bytes.
 //!
-//! After each row the runner claims what holds for every row: a refusal changed nothing, the state equals the one
-//! restored from its own image and from what the store was told to write.
+//! After each entry, the runner asserts that a rejected entry changed nothing, and that the state can be restored both
+//! from its own image and from the writes sent to the store.
 
 mod language;
 mod show;
@@ -19,11 +20,11 @@ use crate::state::*;
 use language::{Login, Request, Row};
 use std::collections::BTreeMap;
 
-/// A store and a state that follow one transcript.
+/// The state and store on which one transcript runs.
 struct Runner {
     state: State,
     store: FoldedStore,
-    /// Tokens by the name that their row gave them, with the epoch they were issued under.
+    /// Issued tokens by the name from their `login` row, each with the epoch at which it was issued.
     tokens: BTreeMap<String, (TokenKey, u64)>,
 }
 
@@ -129,7 +130,7 @@ impl Runner {
         }
     }
 
-    /// The live tokens by name with their counts of reported uses, the longest unused first.
+    /// Formats the live tokens with their refresh counts, least recently refreshed first.
     fn live_tokens(&self) -> String {
         let name = |key: &TokenKey| {
             let named = self.tokens.iter().find(|(_, (named, _))| named == key);
@@ -191,7 +192,7 @@ impl Runner {
         }
     }
 
-    /// Applies an entry, stores it, and claims what holds for every entry.
+    /// Applies an entry, stores its writes, and asserts the invariants that hold after every entry.
     fn commit(&mut self, caller: Caller, op: Op) -> Applied {
         let before = self.state.clone();
         let index = before.meta().applied_index + 1;

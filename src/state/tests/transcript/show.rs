@@ -1,10 +1,10 @@
-//! Writes results as transcripts state them.
+//! Formats results in the notation of transcripts.
 
 use crate::state::*;
 use bytes::Bytes;
 use std::fmt::Display;
 
-/// The answer to an entry, with what clients can tell from it.
+/// Formats the response to an entry, with the revision and events that a client would see.
 pub(super) fn response(response: &Response, state: &State, events: &str) -> String {
     match response {
         Response::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
@@ -40,7 +40,7 @@ pub(super) fn response(response: &Response, state: &State, events: &str) -> Stri
     }
 }
 
-/// What watchers see of keys, as a part of the answer: nothing if there is nothing.
+/// Formats the key events as a suffix of the response. Returns an empty string if there are none.
 pub(super) fn events(events: &[Event]) -> String {
     let show = |event: &Event| match event {
         Event::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
@@ -124,7 +124,7 @@ pub(super) fn lease(lease: Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError>
     }
 }
 
-/// Who belongs to the cluster: id, role, name, where members and clients reach it.
+/// Formats the current members: id, role, name, peer URLs and client URLs.
 pub(super) fn members(state: &State) -> String {
     let show = |(id, member): (u64, &MemberRecord)| {
         let role = match member.role {
@@ -138,7 +138,7 @@ pub(super) fn members(state: &State) -> String {
     state.members().map(show).collect::<Vec<_>>().join("; ")
 }
 
-/// Every alarm, with the id that it is about.
+/// Formats the active alarms, each with its member id.
 pub(super) fn alarms(state: &State) -> String {
     let show = |(id, alarm)| match alarm {
         Alarm::NoSpace => format!("{id} nospace"),
@@ -183,7 +183,7 @@ pub(super) fn check(checked: Result<(), ApplyError>) -> String {
     checked.map_or_else(|refusal| refusal.to_string(), |()| "ok".to_owned())
 }
 
-/// What a login would compare with. The hashes of transcripts are no secrets.
+/// Formats a login record, including the hash. The hashes in transcripts are not secret.
 pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     let Some(LoginRecord {
         password,
@@ -197,7 +197,7 @@ pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     format!("{kind}hash '{}', epoch {epoch}", escape(&password.0))
 }
 
-/// The parts of the state that no client sees in an answer.
+/// Formats internal state that no response shows.
 pub(super) fn meta(state: &State) -> String {
     let Meta {
         auth_enabled,

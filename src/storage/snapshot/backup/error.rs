@@ -1,34 +1,34 @@
-//! Why a backup cannot be read.
+//! Error type for reading backups.
 
 use crate::bolt::BoltError;
 use crate::storage::tables::BACKUP_FORMAT;
 use std::io;
 
-/// Why a backup cannot be read.
+/// An error from reading a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The file cannot be read.
+    /// Reading the file failed with an I/O error.
     #[error("cannot read it: {0}")]
     Failed(#[from] io::Error),
-    /// It is something else.
+    /// The file is neither a Gatehouse backup nor an etcd snapshot.
     #[error("it is no backup of a gatehouse cluster, and no snapshot of etcd")]
     Foreign,
-    /// Another version wrote it.
+    /// The backup has a format that this version does not read.
     #[error("it has format {found}, and this version reads format {BACKUP_FORMAT}")]
     Format {
-        /// Its format.
+        /// Format of the backup.
         found: u32,
     },
-    /// Another version of etcd wrote it.
+    /// The snapshot was written by an unsupported version of etcd.
     #[error("etcd {found} wrote it, and this version reads what etcd 3.4, 3.5 and 3.6 write")]
     Etcd {
-        /// The version of what etcd has stored.
+        /// The etcd version recorded in the snapshot.
         found: String,
     },
-    /// It is not what was written.
+    /// The file is corrupt. The text describes the damage.
     #[error("it is damaged: {0}")]
     Damaged(&'static str),
-    /// It is a snapshot of etcd, and not what was written.
+    /// The file is a bbolt database, but it is truncated or has a damaged page.
     #[error(transparent)]
     Database(BoltError),
 }

@@ -1,4 +1,4 @@
-//! A backup that has been stored, whoever made it.
+//! Reads a backup file in any supported format, written by Gatehouse or by etcd.
 
 use super::error::BackupError;
 use super::etcd::EtcdFile;
@@ -7,7 +7,7 @@ use super::status::BackupStatus;
 use crate::storage::snapshot::Row;
 use std::io::{Read, Seek, SeekFrom};
 
-/// A backup that has been stored.
+/// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
 pub struct BackupFile<F>(Kind<F>);
 
 enum Kind<F> {
@@ -16,10 +16,10 @@ enum Kind<F> {
 }
 
 impl<F: Read + Seek> BackupFile<F> {
-    /// Reads all of `file` to see that it is whole.
+    /// Detects the format of `file` and verifies its checksum, which reads the whole file.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or in an unsupported format.
     pub fn open(mut file: F) -> Result<BackupFile<F>, BackupError> {
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
@@ -31,10 +31,11 @@ impl<F: Read + Seek> BackupFile<F> {
         Ok(BackupFile(kind))
     }
 
-    /// What whoever restores it has to know, above all what no new cluster gets of it. Each is a sentence.
+    /// Returns warnings for the operator who restores the backup, one sentence each. They mainly list data that is not
+    /// restored.
     ///
     /// # Errors
-    /// As [`BackupFile::open`].
+    /// Fails in the same cases as [`BackupFile::open`].
     pub fn remarks(&mut self) -> Result<Vec<String>, BackupError> {
         match &mut self.0 {
             Kind::Parts(_) => Ok(Vec::new()),
@@ -42,10 +43,11 @@ impl<F: Read + Seek> BackupFile<F> {
         }
     }
 
-    /// The next rows; `None` behind the last.
+    /// Returns the next batch of rows, or `None` after the last one.
     ///
     /// # Errors
-    /// As [`BackupFile::open`]: a checksum that matches says nothing of who made it.
+    /// Fails in the same cases as [`BackupFile::open`], because a matching checksum does not prove that the contents
+    /// are valid.
     pub(in crate::storage) fn rows(&mut self) -> Result<Option<Vec<Row>>, BackupError> {
         match &mut self.0 {
             Kind::Parts(file) => file.rows(),
@@ -53,10 +55,10 @@ impl<F: Read + Seek> BackupFile<F> {
         }
     }
 
-    /// What it holds.
+    /// Reads the backup and returns its summary: hash, revision, key count and size.
     ///
     /// # Errors
-    /// As [`BackupFile::open`].
+    /// Fails in the same cases as [`BackupFile::open`].
     pub fn status(self) -> Result<BackupStatus, BackupError> {
         match self.0 {
             Kind::Parts(file) => file.status(),

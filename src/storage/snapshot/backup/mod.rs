@@ -1,5 +1,5 @@
-//! Backups: the replicated state as a file, from which a new cluster can be made. What the state has issued to clients (tokens) and
-//! who its members are mean nothing there.
+//! Backups: the replicated state as a file from which a new cluster can be created. The old cluster's tokens and
+//! members are not restored.
 
 mod checksum;
 mod error;

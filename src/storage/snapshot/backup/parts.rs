@@ -1,8 +1,8 @@
-//! The form that backups had before they had that of etcd's snapshots: rows as they are stored, but for tokens and members.
+//! Reader for the legacy backup format, which holds the rows of a snapshot except tokens and members.
 //!
-//! A file begins with [`MAGIC`] and the format of its rows, 4 bytes big-endian. Parts follow, each a `gatehousepb.SnapshotPart`
-//! behind its length in 4 bytes; the last one says so. Zeros fill the last block of 512 bytes, and SHA-256 of everything
-//! ends it.
+//! A file starts with [`MAGIC`] and the row format (4 bytes, big-endian). Parts follow, each a 4-byte length and a
+//! `gatehousepb.SnapshotPart`; the last one has `last` set. Zeros pad the file to a multiple of 512 bytes, and the
+//! SHA-256 of all preceding bytes ends it.
 
 use super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::error::BackupError;
@@ -20,7 +20,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 const MAGIC: &[u8; 16] = b"gatehouse backup";
 const HEAD_BYTES: usize = MAGIC.len() + 4;
 
-/// Longest part that is believed, bytes: far above one with the largest row that a member takes.
+/// Maximum accepted size of a part in bytes, far above that of a part with the largest row that a member accepts.
 const PART_BYTES_MAX: u64 = 1 << 30;
 
 fn head() -> [u8; HEAD_BYTES] {
@@ -30,14 +30,14 @@ fn head() -> [u8; HEAD_BYTES] {
     head
 }
 
-/// Whether this is how a file begins that has these parts.
+/// Returns whether `file` starts with the magic bytes of the legacy format.
 pub(super) fn begins(file: &mut impl Read) -> io::Result<bool> {
     let mut begin = Vec::new();
     file.take(MAGIC.len() as u64).read_to_end(&mut begin)?;
     Ok(begin == MAGIC)
 }
 
-/// A backup of this form that has been stored.
+/// Reader for a backup file in the legacy format.
 pub(super) struct PartsFile<F> {
     file: io::BufReader<F>,
     length: u64,
@@ -47,10 +47,10 @@ pub(super) struct PartsFile<F> {
 }
 
 impl<F: Read + Seek> PartsFile<F> {
-    /// Reads all of `file`, which [`begins`] as one and has this length.
+    /// Checks the header and checksum of `file`, which is `length` bytes long and for which [`begins`] returned true.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or has another format version.
     pub(super) fn open(file: F, length: u64) -> Result<PartsFile<F>, BackupError> {
         const CUT_SHORT: BackupError = BackupError::Damaged("its end is missing");
         if length < HEAD_BYTES as u64 {
@@ -81,10 +81,11 @@ impl<F: Read + Seek> PartsFile<F> {
         })
     }
 
-    /// The rows of the next part; `None` behind the last.
+    /// Returns the rows of the next part, or `None` after the last part.
     ///
     /// # Errors
-    /// As [`PartsFile::open`]: a checksum that matches says nothing of who made it.
+    /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
+    /// parts are valid.
     pub(super) fn rows(&mut self) -> Result<Option<Vec<Row>>, BackupError> {
         const ODD: BackupError = BackupError::Damaged("a part is not as it was written");
         if self.ended {
@@ -109,10 +110,10 @@ impl<F: Read + Seek> PartsFile<F> {
         Ok(Some(rows))
     }
 
-    /// What it holds.
+    /// Reads all parts and returns the summary of the backup.
     ///
     /// # Errors
-    /// As [`PartsFile::open`].
+    /// Fails in the same cases as [`PartsFile::open`].
     pub(super) fn status(mut self) -> Result<BackupStatus, BackupError> {
         let (mut revision, mut total_keys) = (None, 0);
         while let Some(rows) = self.rows()? {

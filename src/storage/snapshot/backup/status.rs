@@ -1,14 +1,14 @@
-//! What a backup holds.
+//! The summary of a backup.
 
-/// What a backup holds.
+/// Summary of a backup file, with the figures that `etcdctl snapshot status` shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupStatus {
-    /// Over every row.
+    /// Hash over all rows.
     pub hash: u32,
-    /// Newest key-value revision.
+    /// Latest key-value revision.
     pub revision: i64,
-    /// Rows of all kinds, as `etcdctl` counts; versions of keys in a backup of the earlier form.
+    /// Number of rows in all buckets, as `etcdctl` counts them. For the legacy format, the number of key versions.
     pub total_keys: u64,
-    /// Length, bytes, without the checksum at its end; with it in a backup of the earlier form.
+    /// Size in bytes, without the trailing checksum. For the legacy format, the checksum is included.
     pub total_size: u64,
 }

@@ -1,4 +1,5 @@
-// Package cluster starts, kills and restarts members of the server under test, through the program that the variable MEMBERS names.
+// Package cluster starts, kills and restarts members of the server under test, using the script named by the
+// environment variable MEMBERS.
 package cluster
 
 import (
@@ -16,7 +17,8 @@ type Cluster struct {
 	directory string
 }
 
-// Start makes a cluster of new members. Its data and logs lie in a new folder under the one that the variable CLUSTERS names.
+// Start starts a new cluster. Its data and logs go to a new subdirectory of the directory named by the environment
+// variable CLUSTERS.
 func Start(count int, flags ...string) (*Cluster, error) {
 	directory, err := os.MkdirTemp(os.Getenv("CLUSTERS"), "cluster-")
 	if err != nil {
@@ -34,7 +36,8 @@ func Start(count int, flags ...string) (*Cluster, error) {
 	return cluster, nil
 }
 
-// Run starts a cluster, hands it to use, and stops it. Where there is no cluster, it says why and gives 1, an exit code.
+// Run starts a three-member cluster with auth enabled, passes it to use, stops it, and returns the exit code from use.
+// If the cluster cannot be set up, Run prints the error and returns 1.
 func Run(use func(*Cluster) int, prefixes map[string][]string, flags ...string) int {
 	cluster, err := Start(3, flags...)
 	if err == nil {
@@ -52,19 +55,20 @@ func Run(use func(*Cluster) int, prefixes map[string][]string, flags ...string) 
 	return use(cluster)
 }
 
-// Kill ends a member at once, as a crash does.
+// Kill kills a member immediately, simulating a crash.
 func (c *Cluster) Kill(name string) error {
 	_, err := c.members("kill", c.directory, name)
 	return err
 }
 
-// Restart starts a member on what it had stored, and waits until it serves clients. One that still runs is killed before.
+// Restart starts a member with its existing data and waits until it serves clients. A member that is still running is
+// killed first.
 func (c *Cluster) Restart(name string) error {
 	_, err := c.members("restart", c.directory, name)
 	return err
 }
 
-// Stop ends all members.
+// Stop stops all members.
 func (c *Cluster) Stop() error {
 	_, err := c.members("stop", c.directory)
 	return err

@@ -9,13 +9,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// Patience is how long a test may take with all its calls: enough for several elections and restarts on a busy machine.
+// Patience is the timeout for all calls of one test. It allows for several elections and restarts on a busy machine.
 const Patience = 60 * time.Second
 
-// PasswordOf is the password of a user whom EnableAuth has added.
+// PasswordOf returns the password of a user created by EnableAuth.
 func PasswordOf(user string) string { return user + "-password" }
 
-// Config is what a client needs to log in as that user. It tries again in silence, since a failure is the test's to tell.
+// Config returns a client configuration that logs in as user. The client does not log its retries, because the test
+// reports failures itself.
 func (c *Cluster) Config(user string) clientv3.Config {
 	return clientv3.Config{
 		Endpoints:   c.Endpoints,
@@ -26,7 +27,8 @@ func (c *Cluster) Config(user string) clientv3.Config {
 	}
 }
 
-// EnableAuth adds root and these users, each with a role of the same name that may read and write all keys under the user's prefixes.
+// EnableAuth creates root and the users in prefixes, and then enables auth. Each user gets a role of the same name that
+// can read and write all keys under the user's prefixes.
 func (c *Cluster) EnableAuth(prefixes map[string][]string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()

@@ -15,8 +15,8 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// Kubernetes' own tests of an API server's cache. It is filled by one watch, and answers what is newest once the server has told
-// that the watch has come so far.
+// cacheTests lists Kubernetes' own tests for the watch cache of the API server. A single watch fills the cache. The
+// cache serves a consistent read once a progress notification shows that the watch is up to date.
 var cacheTests = []struct {
 	name string
 	run  func(context.Context, *testing.T, *store)
@@ -47,7 +47,7 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// cache puts an API server's cache before the store, and waits until it is filled.
+// cache puts an API server watch cache in front of the store and waits until the cache is filled.
 func (s *store) cache(ctx context.Context, t *testing.T) {
 	t.Helper()
 	filled, err := cacher.NewCacherFromConfig(cacher.Config{

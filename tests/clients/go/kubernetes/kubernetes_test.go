@@ -12,7 +12,7 @@ import (
 	storagetesting "k8s.io/apiserver/pkg/storage/testing"
 )
 
-// Kubernetes' own tests, but for those that give the server a fraction of a second to answer.
+// storageTests lists Kubernetes' own storage tests, except those that require a response within a fraction of a second.
 var storageTests = []struct {
 	name string
 	run  func(context.Context, *testing.T, *store)
@@ -75,7 +75,7 @@ var storageTests = []struct {
 	}},
 }
 
-// Each has a new store, beside those of the others.
+// Each subtest gets a new store with its own key prefix.
 func TestStorage(t *testing.T) {
 	for _, each := range storageTests {
 		t.Run(each.name, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 )
 
-// insist makes a call until it succeeds, as Kubernetes' controllers do while the members look for a leader.
+// insist retries call until it succeeds, as Kubernetes controllers do during a leader election.
 func insist(ctx context.Context, t *testing.T, what string, call func(context.Context) error) {
 	t.Helper()
 	for {
@@ -27,7 +27,7 @@ func insist(ctx context.Context, t *testing.T, what string, call func(context.Co
 	}
 }
 
-// An API server's cache outlives every member, and never leaves out what was created before one asks it.
+// The API server's watch cache survives a restart of each member, and a list includes every object created before it.
 func TestCacheThroughRestarts(t *testing.T) {
 	ctx, cached := patient(t), newStore(t, "apiserver")
 	cached.cache(ctx, t)
@@ -39,7 +39,7 @@ func TestCacheThroughRestarts(t *testing.T) {
 		insist(ctx, t, "create", func(ctx context.Context) error {
 			err := cached.Create(ctx, "/pods/default/"+pod.Name, pod, &example.Pod{}, 0)
 			if storage.IsExist(err) {
-				// The answer to an earlier call got lost.
+				// An earlier attempt succeeded, but its response was lost.
 				return nil
 			}
 			return err

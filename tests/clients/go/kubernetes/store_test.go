@@ -1,5 +1,5 @@
-// Package kubernetes tests the server as what Kubernetes keeps its objects in: with the API server's own storage layer, and with the
-// tests that Kubernetes has for whatever is behind it.
+// Package kubernetes tests the server as the storage backend of Kubernetes, using the API server's own storage layer
+// and Kubernetes' tests for storage backends.
 package kubernetes
 
 import (
@@ -28,13 +28,14 @@ import (
 )
 
 const (
-	// The key in which the API servers of a cluster agree on what is compacted.
+	// compactedKey is the key through which the API servers of a cluster coordinate compaction.
 	compactedKey = "compact_rev_key"
-	// How each value begins that goes through the transformer.
+	// storedForm is the prefix that the transformer adds to every stored value.
 	storedForm = "stored: "
 )
 
-// All tests use one cluster with auth on: `apiserver` may do what an API server needs, `stranger` nothing of it.
+// members is the cluster that all tests share, with auth enabled. The user `apiserver` has the permissions that an API
+// server needs, and the user `stranger` has none of them.
 var members *cluster.Cluster
 
 func TestMain(m *testing.M) {
@@ -55,7 +56,7 @@ func connect(t *testing.T, user string) *kubernetes.Client {
 	return client
 }
 
-// patient is a context for all that a test asks for, also in parts that run beside each other.
+// patient returns a context with the timeout for a whole test, including its parallel subtests.
 func patient(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
 	t.Cleanup(cancel)
@@ -65,7 +66,7 @@ func patient(t *testing.T) context.Context {
 func newPod() runtime.Object     { return &example.Pod{} }
 func newPodList() runtime.Object { return &example.PodList{} }
 
-// newStore is a store for pods in a part of its own of the registry.
+// newStore returns a store for pods, under a registry prefix that is unique to the test.
 func newStore(t *testing.T, user string) *store {
 	t.Helper()
 	scheme := runtime.NewScheme()
@@ -79,7 +80,8 @@ func newStore(t *testing.T, user string) *store {
 	t.Cleanup(compactor.Stop)
 	transformer := &transformer{}
 	transformer.use(storagetesting.NewPrefixTransformer([]byte(storedForm), false))
-	// A lease serves the objects of a while, and the tests wait for its end: so that while is short.
+	// Objects created within the reuse duration share a lease. The tests wait for leases to expire, so keep the duration
+	// short.
 	leases := etcd3.NewDefaultLeaseManagerConfig()
 	leases.ReuseDurationSeconds = 1
 	prefix := "/registry/" + t.Name()
@@ -94,7 +96,7 @@ func newStore(t *testing.T, user string) *store {
 	return &store{Interface: opened, client: client.Client, codec: codec, prefix: prefix, transformer: transformer}
 }
 
-// store is what Kubernetes' tests ask for, with the client that it uses.
+// store is the storage.Interface that Kubernetes' tests require, together with its underlying client.
 type store struct {
 	storage.Interface
 	client      *clientv3.Client
@@ -103,7 +105,8 @@ type store struct {
 	transformer *transformer
 }
 
-// isStored checks that an object lies in the server where an API server puts it, in the form that the transformer gave it.
+// isStored asserts that an object is stored under the key that an API server would use, with the transformer's prefix
+// on its value.
 func (s *store) isStored(ctx context.Context, t *testing.T, key string) {
 	t.Helper()
 	found, err := s.client.Get(ctx, s.prefix+key)
@@ -115,7 +118,7 @@ func (s *store) isStored(ctx context.Context, t *testing.T, key string) {
 	}
 }
 
-// write makes the cluster's revision larger by one.
+// write increments the cluster's revision and returns the new revision.
 func (s *store) write(ctx context.Context, t *testing.T) int64 {
 	t.Helper()
 	written, err := s.client.Put(ctx, "/registry/revision", "")
@@ -125,7 +128,7 @@ func (s *store) write(ctx context.Context, t *testing.T) int64 {
 	return written.Header.Revision
 }
 
-// compact does what an API server does every few minutes, as an administrator, and waits until the store has seen it.
+// compact runs the API server's periodic compaction once, as root, and waits until the store has observed it.
 func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion string) {
 	t.Helper()
 	wanted, err := s.Versioner().ParseResourceVersion(resourceVersion)
@@ -133,7 +136,7 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 		t.Fatal(err)
 	}
 	admin := connect(t, "root").Client
-	// Where others have compacted before, the first call only learns that.
+	// If there was an earlier compaction, the first call only returns the current version of the compaction key, so retry.
 	for version, compacted := int64(0), int64(0); compacted < int64(wanted); {
 		if version, _, compacted, err = etcd3.Compact(ctx, admin, version, int64(wanted)); err != nil {
 			t.Fatalf("compact: %v", err)

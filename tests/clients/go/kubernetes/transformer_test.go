@@ -8,7 +8,8 @@ import (
 	"k8s.io/apiserver/pkg/storage/value"
 )
 
-// transformer is what an API server would encrypt with, exchangeable while the store is open.
+// transformer stands in for the API server's encryption layer. Its implementation can be replaced while the store is
+// open.
 type transformer struct {
 	prefix  atomic.Pointer[storagetesting.PrefixTransformer]
 	current atomic.Pointer[value.Transformer]
@@ -29,7 +30,8 @@ func (t *transformer) TransformToStorage(ctx context.Context, data []byte, about
 	return (*t.current.Load()).TransformToStorage(ctx, data, about)
 }
 
-// UpdatePrefixTransformer puts a changed copy in the transformer's place until the function that it gives is called.
+// UpdatePrefixTransformer replaces the transformer with a modified copy and returns a function that restores the
+// original.
 func (s *store) UpdatePrefixTransformer(modify storagetesting.PrefixTransformerModifier) func() {
 	original := s.transformer.prefix.Load()
 	changed := *original

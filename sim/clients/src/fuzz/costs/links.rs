@@ -1,11 +1,11 @@
-//! Clusters whose members are far apart, or have little bandwidth.
+//! Generates plans with high latency or low bandwidth between members.
 
 use super::steps::{add_client, add_fault, add_small_calls, get, labelled, put, repeated, up_to};
 use crate::chance::Rng;
 use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Span, Step};
 use gatehouse_judge::record::Op;
 
-/// Round trips of up to 600 ms, with slow disks, TLS and comparisons in some plans.
+/// Generates a plan with round trips of up to 600 ms. Some seeds add slow disks, TLS or corruption checks.
 pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
     let high = rng.one_of(&[50, 100, 180, 250, 300, 300]);
     let low = high * rng.between(5, 10) / 10;
@@ -33,7 +33,7 @@ pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Writes that keep the links busy for several seconds at a time.
+/// Generates a plan whose large writes saturate slow links for several seconds at a time.
 pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
     let kbit = rng.between(128, 256);
     plan.network.bandwidth_kbit = Some(kbit);
@@ -53,7 +53,7 @@ pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// A member is away for a while, in some plans for long enough to need a snapshot.
+/// Makes a member unavailable for a while. In some plans it then needs a snapshot to catch up.
 fn add_outage(plan: &mut Plan, rng: &mut Rng) {
     let member = Members::Named(rng.one_of(&[MemberName::Leader, MemberName::Follower]));
     let kind = if rng.chance(0.5) {

@@ -1,4 +1,5 @@
-//! Compaction, defragmentation and snapshots that take long enough for something to happen meanwhile.
+//! Generates plans in which a compaction, defragmentation or snapshot is slow enough to overlap with other calls or
+//! with a fault.
 
 use super::steps::{
     add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated, up_to,
@@ -8,13 +9,14 @@ use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Step, Window}
 use gatehouse::window;
 use gatehouse_judge::record::Op;
 
-/// Keys that one transaction overwrites.
+/// Number of keys that one transaction overwrites.
 const KEYS: u64 = 6;
 
-/// Election timeout and heartbeat interval, milliseconds: short, so that few rows take longer.
+/// Election timeout and heartbeat interval, in milliseconds. They are short, so that few rows are enough to exceed the
+/// timeout.
 const TIMING_MS: (u64, u64) = (500, 50);
 
-/// A compaction of more rows than a member handles in an election timeout, beside other calls.
+/// Generates a compaction of more rows than a member can process within an election timeout, while other calls run.
 pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
@@ -33,7 +35,7 @@ pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
     add_small_calls(plan, 4, 800);
 }
 
-/// A member crashes while it compacts to the newest revision, which is a deletion.
+/// Generates a crash while a member compacts to the newest revision, which is a deletion.
 pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));
@@ -65,7 +67,7 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// A member crashes during or soon after a defragmentation.
+/// Generates a crash during or soon after a defragmentation.
 pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(2_000));
@@ -86,7 +88,8 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// A new leader sends a second snapshot while the first, which has rows that are gone since, is still in transit.
+/// Generates a plan in which a new leader sends a second snapshot while the first is still in transit. The first
+/// contains rows that have since been deleted.
 pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     (
@@ -128,7 +131,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     });
 }
 
-/// A step that overwrites the same keys in `rounds` transactions.
+/// Returns a step that overwrites the same keys in `rounds` transactions.
 fn overwrite(rounds: u64) -> Step {
     let puts = (0..KEYS).map(|key| put(&format!("k{key}"), "v".to_owned()));
     let txn = Op::Txn {
@@ -139,7 +142,7 @@ fn overwrite(rounds: u64) -> Step {
     repeated(txn, rounds, 0)
 }
 
-/// The revision of an empty store after so many writes.
+/// Returns the revision that an empty store reaches after `writes` writes.
 fn revision_after(writes: u64) -> i64 {
     i64::try_from(writes).expect("a plan has few writes") + 1
 }

@@ -1,5 +1,6 @@
-//! Plans in which bytes, syncs and rows take time. Some ordinary plans get moderate costs. A few small plans have costs as their
-//! topic: long links, narrow links, or maintenance on slow processors. Those without faults are healthy, so P22 and P23 apply.
+//! Generates plans in which network transfers, syncs and row processing take time. Some ordinary plans get moderate
+//! costs. A few small plans focus on costs: high latency, low bandwidth, or maintenance on slow CPUs. Such a plan is
+//! healthy if it has no faults, so the properties P22 and P23 apply to it.
 
 mod links;
 mod maintenance;
@@ -12,18 +13,18 @@ use crate::plan::{Liveness, Plan, Step};
 use gatehouse_judge::record::Op;
 use steps::up_to;
 
-/// Share of the plans whose topic is costs.
+/// Fraction of the plans that focus on costs.
 const TOPIC_SHARE: f64 = 0.06;
 
-/// Share of the other plans that get moderate costs.
+/// Fraction of the remaining plans that get moderate costs.
 const MODERATE_SHARE: f64 = 0.1;
 
-/// Decides whether a seed's plan has costs as its topic. Such plans use neither signed tokens nor the v2 API.
+/// Decides whether a seed's plan focuses on costs. Such plans use neither JWTs nor the v2 API.
 pub(super) fn is_topic(profile: Profile, rng: &mut Rng) -> bool {
     rng.chance(TOPIC_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
 }
 
-/// Gives some plans costs that suit the shortest election timeout.
+/// For some seeds, adds bandwidth, sync and CPU costs that are low enough for the shortest election timeout.
 pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     if rng.chance(MODERATE_SHARE) {
         plan.network.bandwidth_kbit = Some(rng.between(2_000, 20_000));
@@ -32,7 +33,7 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills an empty plan. `liveness` is for those that switch authentication on.
+/// Fills an empty plan with a workload that focuses on costs. `liveness` is used only if the plan enables auth.
 pub(super) fn plan(mut plan: Plan, liveness: Liveness, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
         1..=3 => links::long(&mut plan, rng),

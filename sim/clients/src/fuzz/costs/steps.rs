@@ -1,4 +1,4 @@
-//! Building blocks of plans about costs.
+//! Helpers that build the steps, clients and faults of plans that focus on costs.
 
 use crate::plan::{Client, Fault, FaultKind, FaultTime, Members, Plan, Span, Step};
 use gatehouse_judge::record::Op;
@@ -24,7 +24,7 @@ pub(super) fn get(key: &str) -> Op {
     }
 }
 
-/// A step that runs `times` times, each after a pause of up to `pause_ms`.
+/// Returns a step that runs `times` times, each after a pause of up to `pause_ms`.
 pub(super) fn repeated(op: Op, times: u64, pause_ms: u64) -> Step {
     let mut step = Step::plain(op);
     step.when.repeat = Some(times);
@@ -58,7 +58,7 @@ pub(super) fn add_client(plan: &mut Plan, name: &str, member: Members, steps: Ve
     });
 }
 
-/// Adds a client that writes and reads one small key at all members in turn.
+/// Adds a client that writes and reads one small key, going round-robin over all members.
 pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
     let ops = (0..rounds).flat_map(|round| [put("small", round.to_string()), get("small")]);
     let steps = ops.map(|op| repeated(op, 1, pause_ms)).collect();
@@ -66,7 +66,8 @@ pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
     add_client(plan, "small", members, steps);
 }
 
-/// Adds a fault that begins `at_ms` after the step `label` has returned, or after the clients have started.
+/// Adds a fault that begins `at_ms` after the step `label` has returned or, without a label, after the clients have
+/// started.
 pub(super) fn add_fault(
     plan: &mut Plan,
     kind: FaultKind,
@@ -90,7 +91,7 @@ pub(super) fn exactly(number: u64) -> Span {
     }
 }
 
-/// The span from a `divisor`th of `high` to `high`.
+/// Returns the span from `high / divisor` to `high`.
 pub(super) fn up_to(high: u64, divisor: u64) -> Span {
     let low = high / divisor;
     Span { low, high }

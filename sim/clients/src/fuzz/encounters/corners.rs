@@ -1,22 +1,27 @@
-//! The least that a request can say, in drawn plans: in some seeds a client asks for the newest revision by its number, reads exactly
-//! where history was cut off, compares a key that is not there with nothing, asks for a range that ends before it begins, or for what
-//! everybody may know of himself. Off by one, each gets another answer.
+//! Adds a client that sends boundary values, where an off-by-one error changes the response. The client does one of the
+//! following:
+//!
+//! - watches from exactly the newest revision;
+//! - reads at and next to the compacted revision;
+//! - compares a missing key with an empty or zero value;
+//! - reads a range whose end is not after its start;
+//! - reads its own user record, which every user may do.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::{Compare, Op, Operand};
 
-/// Share of the seeds with such a client.
+/// Fraction of the seeds that have this client.
 const SEEDS: f64 = 0.3;
 
-/// Behind all keys of a plan.
+/// A range end that sorts after all keys of a plan.
 const LAST: &str = "z";
 
-/// How long a watch listens, milliseconds: what it must tell is there when it begins.
+/// Duration of a watch, in milliseconds. It can be short, because the expected events exist when the watch starts.
 const WATCH_MS: u64 = 40;
 
-/// Adds the client, or leaves everything as it is. It comes last, so that the others stay who they are.
+/// For some seeds, adds the client. It is appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(setup: &[Step], clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -54,7 +59,7 @@ pub(in crate::fuzz) fn add(setup: &[Step], clients: &mut Vec<Client>, rng: &mut 
     });
 }
 
-/// One of them begins at the revision that is the newest just then.
+/// Returns watches from consecutive revisions, so that one of them starts at exactly the newest revision.
 fn watches(newest: i64) -> Vec<Op> {
     let watch = |start_revision| Op::Watch {
         key: "a".into(),
@@ -65,7 +70,8 @@ fn watches(newest: i64) -> Vec<Op> {
     (newest..newest + 12).map(watch).collect()
 }
 
-/// What was replaced right behind the compacted revision can still be read there.
+/// Returns compactions, each followed by reads at and next to the compacted revision. A value that was overwritten just
+/// after that revision must still be readable at it.
 fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
     let mut revision = newest;
@@ -96,7 +102,7 @@ fn comparisons(rng: &mut Rng) -> Vec<Op> {
         .collect()
 }
 
-/// Whoever asks may not read all of what the ends seem to hold between them.
+/// Returns reads of empty and inverted ranges. The caller is not permitted to read all keys between the two bounds.
 fn backwards() -> Vec<Op> {
     let ranges = [("c", "a"), ("a", "a"), ("d", "b"), ("b", "a")];
     ranges.map(|(key, end)| get(key, end, 0)).into()

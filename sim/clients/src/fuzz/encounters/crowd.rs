@@ -1,5 +1,6 @@
-//! Crowds in drawn plans: in some seeds several users, and nobody, ask one member at the same moment, again and again. What a
-//! member keeps for one of them must not serve the others; and whoever has no right is refused as often as it asks.
+//! Adds bursts of calls: several users and anonymous callers repeatedly call one member at the same time. State that
+//! the member keeps for one caller must not be used for another, and a caller without permission must be denied every
+//! time.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{KEYS, ORDINARY, login_as};
@@ -7,13 +8,13 @@ use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{Client, Cluster, Members, Span, Step, When, Window};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds that have a crowd.
+/// Fraction of the seeds that have a burst.
 const SEEDS: f64 = 0.15;
 
-/// Longest pause of its clients, milliseconds: a few times what a call takes.
+/// Longest pause between a client's calls, in milliseconds. It is a few times the duration of a call.
 const PAUSE_MS_MAX: u64 = 20;
 
-/// Adds the crowd, or leaves everything as it is. It comes last, so that the others stay who they are.
+/// For some seeds, adds the clients of a burst. They are appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(
     clients: &mut Vec<Client>,
     windows: &mut Vec<Window>,
@@ -44,7 +45,7 @@ pub(in crate::fuzz) fn add(
     }
 }
 
-/// Between what a member knows of a local reader and what it does for it.
+/// The delay window between the permission check of a read and the read of its keys.
 const WINDOW: &str = "check-to-read";
 
 fn one(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client {

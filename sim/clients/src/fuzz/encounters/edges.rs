@@ -1,6 +1,6 @@
-//! The one thing that decides, in drawn plans: in some seeds a client asks again and again for what one inner comparison, one
-//! single key at the end of a range, or the protection of `root` alone allows or forbids. Where a call is refused for three
-//! reasons, nobody notices that one of them is not looked at.
+//! Adds a client that repeats a call whose outcome depends on exactly one auth check: a comparison in a nested
+//! transaction, a single key at the end of a range, or the protection of `root`. If a call could be denied for several
+//! reasons, a missing check would go unnoticed.
 
 use super::before_auth_is_on;
 use crate::chance::Rng;
@@ -9,24 +9,24 @@ use crate::fuzz::data_calls::local_get;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::{Compare, Grant, GrantKind, Op, Operand};
 
-/// Share of the seeds that have such a client.
+/// Fraction of the seeds that have this client.
 const SEEDS: f64 = 0.25;
 
-/// Pause between its calls, milliseconds.
+/// Pause between the client's calls, in milliseconds.
 const PAUSE: Span = Span { low: 0, high: 600 };
 
-/// What decides.
+/// The single auth check on which the client's calls depend.
 #[derive(Clone, Copy)]
 enum Edge {
-    /// The comparison of a transaction inside a transaction.
+    /// The permission check of a comparison in a nested transaction.
     InnerComparison,
-    /// A single key that is granted beside a range which ends there.
+    /// The permission on a single key that is also the exclusive end of a granted range.
     LastKey,
-    /// That `root` stays, and stays an admin, while auth is on.
+    /// The rule that `root` cannot be deleted or lose its role while auth is enabled.
     Root,
 }
 
-/// Adds the client, with what it needs in the set-up, or leaves everything as it is.
+/// For some seeds, adds the client and the set-up steps that it needs.
 pub(in crate::fuzz) fn add(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -38,7 +38,7 @@ pub(in crate::fuzz) fn add(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng
             before_auth_is_on(setup, grant_last_key());
             ("alice", vec![local_get("c")])
         }
-        // While auth is off, `root` may go, and whoever needs it later is lost.
+        // While auth is disabled, deleting `root` would succeed and break the later steps that need it.
         Edge::Root if !stays_on(setup, clients) => return,
         Edge::Root => ("boss", against_root()),
     };
@@ -64,7 +64,7 @@ fn step(op: Op, repeat: Option<u64>) -> Step {
     Step { op, when }
 }
 
-/// Alice may read `a`, and seldom what it is compared with.
+/// Returns a nested transaction that reads `a`, which alice may read, and compares a key that she usually may not read.
 fn inner_comparison(rng: &mut Rng) -> Op {
     let compare = Compare {
         key: (*rng.pick(&["c", "d"]).expect("not empty")).into(),
@@ -78,7 +78,7 @@ fn inner_comparison(rng: &mut Rng) -> Op {
     txn(Vec::new(), vec![txn(vec![compare], vec![local_get("a")])])
 }
 
-/// Alice's role has everything from `a` up to `c` already.
+/// Grants alice's role read access to the key `c`. The role already has the range from `a` up to, but excluding, `c`.
 fn grant_last_key() -> Op {
     Op::GrantPermission {
         role: ALICES_ROLE.into(),

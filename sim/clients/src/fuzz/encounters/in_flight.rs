@@ -1,5 +1,6 @@
-//! Changes that meet calls under way, in drawn plans: in some seeds many writes of alice, or an admin call of `boss`, wait between
-//! their tokens and their entries while `root` takes away what they rest on. Chance alone seldom brings so many together.
+//! Adds auth changes that race with calls in flight. Many writes by alice, or one admin call by `boss`, are delayed
+//! between token lookup and proposal while `root` revokes the role or deletes the user. Random calls rarely produce
+//! this overlap.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, login_as, password};
@@ -7,16 +8,16 @@ use crate::fuzz::data_calls::plain_put;
 use crate::plan::{Client, Cluster, Members, Span, Step, When, Window};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds with such clients.
+/// Fraction of the seeds that have these clients.
 const SEEDS: f64 = 0.05;
 
-/// Where the calls wait, at the member that they are sent to.
+/// The delay window that holds the calls on the member that receives them.
 const WINDOW: &str = "token-resolved-to-proposed";
 
-/// The step that `root` waits for.
+/// Label of the step that `root` waits for.
 const SENT: &str = "in-flight";
 
-/// Adds the clients and the window that holds them, or leaves everything as it is.
+/// For some seeds, adds the clients and the delay window that holds their calls.
 pub(in crate::fuzz) fn add(
     clients: &mut Vec<Client>,
     windows: &mut Vec<Window>,
@@ -27,7 +28,7 @@ pub(in crate::fuzz) fn add(
         return;
     }
     let member = rng.between(1, cluster.members);
-    // Where nothing waits, if there is such a member.
+    // `root` uses a member without the delay, if the cluster has more than one.
     let other = member % cluster.members + 1;
     let (bearers, changes, ms) = if rng.chance(0.5) {
         (writers(rng), revocation(), Span { low: 60, high: 150 })
@@ -51,9 +52,11 @@ pub(in crate::fuzz) fn add(
     clients.push(client("reviser", other, None, changes));
 }
 
+/// A client whose calls are delayed: its name, number of copies, and steps.
 type Bearer = (&'static str, Option<u64>, Vec<Step>);
 
-/// Many clients that write as alice without pause, and one that tells when they do.
+/// Returns many clients that write as alice almost without pause, and one whose labelled write signals that the writes
+/// have begun.
 fn writers(rng: &mut Rng) -> Vec<Bearer> {
     let put = plain_put("a", "in-flight");
     let mut writes = step(put.clone(), 5);
@@ -79,7 +82,7 @@ fn revocation() -> Vec<Step> {
     vec![login("root"), sent(revoke), give(user, role)]
 }
 
-/// An admin that creates a role.
+/// Returns an admin client that creates a role.
 fn admin() -> Bearer {
     let role = "of-nobody".into();
     let mut add = step(Op::RoleAdd { role }, 300);
@@ -87,7 +90,7 @@ fn admin() -> Bearer {
     ("deputy", None, vec![login("boss"), add])
 }
 
-/// Somebody else gets the admin's name.
+/// Returns steps that delete the admin `boss` and create a new user with the same name.
 fn replacement() -> Vec<Step> {
     let user = "boss";
     let add = Op::UserAdd {
@@ -125,7 +128,7 @@ fn give(user: &str, role: &str) -> Step {
     step(op, 300)
 }
 
-/// A step after a pause of up to `high` milliseconds.
+/// Returns a step that runs after a pause of up to `high` milliseconds.
 fn step(op: Op, high: u64) -> Step {
     let when = When {
         after_ms: Some(Span { low: 0, high }),
@@ -134,7 +137,7 @@ fn step(op: Op, high: u64) -> Step {
     Step { op, when }
 }
 
-/// A step that waits until the calls are under way.
+/// Returns a step that waits until the delayed calls have been sent.
 fn sent(op: Op) -> Step {
     let mut step = step(op, 40);
     step.when.wait_for_start = Some(SENT.to_owned());

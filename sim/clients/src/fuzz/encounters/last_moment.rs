@@ -1,5 +1,5 @@
-//! Uses at the last moment, in drawn plans: in some seeds a few clients come back just when their tokens are about to expire,
-//! so that the report of a use and the expiry are on their way at the same time; or when it is too late.
+//! Adds clients that use their tokens just as the tokens are about to expire, so that the report of the use races with
+//! the expiry. For some seeds, the clients come back only after the tokens must have expired.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
@@ -7,35 +7,36 @@ use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{Client, MemberName, Members, Span, Step, Tokens, When};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds with such clients.
+/// Fraction of the seeds that have these clients.
 const SEEDS: f64 = 0.1;
 
-/// How long a token lives there, milliseconds.
+/// Token TTL in these plans, in milliseconds.
 const TTL_MS: u64 = 2_000;
 
-/// When a use meets the expiry: a tick is a tenth of a lifetime.
+/// Idle time after which a use of the token races with its expiry. One tick is a tenth of the TTL.
 const AWAY_MS: Span = Span {
     low: TTL_MS * 11 / 10,
     high: TTL_MS * 12 / 10 + 50,
 };
 
-/// When it must have expired: a lifetime and a half after the last use, if nobody else has come to lead since.
+/// Idle time after which the token must have expired. Expiry is due 1.5 TTLs after the last use, unless the leader has
+/// changed since.
 const TOO_LONG_MS: Span = Span {
     low: TTL_MS * 2,
     high: TTL_MS * 3,
 };
 
-/// Share of these seeds in which they come too late.
+/// Fraction of these plans in which the clients come back after the expiry.
 const LATE: f64 = 0.3;
 
-/// Adds the clients, or leaves everything as it is.
+/// For some seeds, adds the clients and shortens the token TTL.
 pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, tokens: &mut Tokens, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
     }
     tokens.ttl_ms = TTL_MS;
     let copies = rng.between(4, 12);
-    // A local read may come from an old view, and proves nothing about what has ended.
+    // Test for expiry with a put, because a serializable read may be served from a stale view and so proves nothing.
     let (op, away) = if rng.chance(LATE) {
         (put(), TOO_LONG_MS)
     } else {

@@ -1,5 +1,4 @@
-//! Clients that want the same lock, or to win the same election, in drawn plans: some wait, some give up, and some let their leases
-//! end.
+//! Adds clients that compete for one lock or one election. Some wait, some time out, and some let their leases expire.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
@@ -7,25 +6,25 @@ use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
-/// Share of the seeds with such clients.
+/// Fraction of the seeds that have these clients.
 const SEEDS: f64 = 0.15;
 
-/// Id of the first one's lease: above those that other clients use.
+/// Base of the clients' lease IDs. It is above the IDs that other clients use.
 const LEASES: i64 = 100;
 
-/// How long a client waits for the lock, milliseconds: some see it free, some do not.
+/// Choices for the timeout of a Lock or Campaign, in milliseconds. Some calls acquire the lock in time and some do not.
 const PATIENCE_MS: [u64; 3] = [200, 1_000, 8_000];
 
-/// Longest pause, milliseconds.
+/// Longest pause before a step, in milliseconds.
 const PAUSE_MS: u64 = 400;
 
-/// Share of the plans in which they want to lead, and say so.
+/// Fraction of these plans that use an election (Campaign and Proclaim) instead of a lock.
 const ELECTIONS: f64 = 0.4;
 
-/// Share of the locks that are given back; others end with their lease.
+/// Probability that a client unlocks or resigns. Otherwise the lock is released when its lease expires.
 const UNLOCKED: f64 = 0.6;
 
-/// Adds the clients, or leaves everything as it is.
+/// For some seeds, adds the competing clients.
 pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;

@@ -1,5 +1,5 @@
-//! Who meets whom by design: moments that chance alone seldom brings about. Each kind is in some seeds, adds clients of its
-//! own behind the others, and draws on its own.
+//! Add-on workloads that set up specific races and edge cases, which random calls rarely produce. Each is used for some
+//! seeds, appends its own clients to the plan, and has its own RNG.
 
 pub(super) mod corners;
 pub(super) mod crowd;
@@ -15,7 +15,7 @@ pub(super) mod upkeep;
 use crate::plan::Step;
 use gatehouse_judge::record::Op;
 
-/// Adds a step to the set-up that only works as long as everybody may do everything.
+/// Inserts a set-up step before auth is enabled, while the anonymous set-up client still has all permissions.
 pub(super) fn before_auth_is_on(setup: &mut Vec<Step>, op: Op) {
     let is_last = |step: &Step| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());

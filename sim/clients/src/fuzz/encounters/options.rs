@@ -1,6 +1,6 @@
-//! Requests whose options ask for several rights at once, in drawn plans: in some seeds somebody may write one key and not read it, read
-//! and write its neighbour, and hangs both on leases, one of which holds a key of somebody else's. What a put, a deletion or a
-//! transaction asks for beside the change is then what decides.
+//! Adds a client whose request options need additional permissions. Its user may only write one key, and may read and
+//! write the next key. The client attaches both keys to leases, one of which also holds a key that the user may not
+//! access. The options of a put, delete or transaction (`prev_kv`, the lease) then decide whether the call is allowed.
 
 use super::before_auth_is_on;
 use crate::chance::Rng;
@@ -9,30 +9,31 @@ use crate::fuzz::data_calls::local_get;
 use crate::plan::{Client, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Share of the seeds with such a client.
+/// Fraction of the seeds that have this client.
 const SEEDS: f64 = 0.2;
 
-/// Its user, and the role that nobody else has.
+/// Name of the client and of its user, who has a role that no other user has.
 pub(in crate::fuzz) const USER: &str = "erin";
 
-/// May be written and not read.
+/// A key that the user may write but not read.
 const BLIND: &str = "e";
-/// May be both.
+/// A key that the user may read and write.
 const OPEN: &str = "f";
-/// May be neither, and hangs on [`SHARED`].
+/// A key that the user may neither read nor write. It is attached to [`SHARED`].
 const FOREIGN: &str = "g";
 
-/// A lease of the user's own, and one that it shares. No other call of a plan names them.
+/// ID of a lease that holds only the user's keys. No other client uses this lease or the shared one.
 const OWN: i64 = 21;
+/// ID of a lease that also holds a key that the user may not access.
 const SHARED: i64 = 22;
 
-/// Longer than any run.
+/// TTL of both leases, in seconds. It is longer than any run.
 const TTL_S: i64 = 3_600;
 
-/// Pause between its calls, milliseconds.
+/// Pause between the client's calls, in milliseconds.
 const PAUSE: Span = Span { low: 0, high: 300 };
 
-/// Adds the client, with what it needs in the set-up, or leaves everything as it is.
+/// For some seeds, adds the client and the set-up steps that it needs.
 pub(in crate::fuzz) fn add(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -86,7 +87,7 @@ fn begin() -> Vec<Op> {
     ]
 }
 
-/// A call with one option more than it may have, or one less.
+/// Generates a call that is allowed or denied depending on a single option.
 fn draw(number: u64, rng: &mut Rng) -> Op {
     let key = *rng.pick(&[BLIND, OPEN]).expect("not empty");
     let lease = *rng.pick(&[0, OWN, OWN, SHARED]).expect("not empty");
@@ -95,7 +96,7 @@ fn draw(number: u64, rng: &mut Rng) -> Op {
         1..=3 => put(key, number, lease, prev_kv),
         4 => Op::Delete {
             key: BLIND.into(),
-            // Both keys, which are there for different purposes; or one of them.
+            // Delete either the write-only key alone, or both keys, on which the user has different permissions.
             range_end: rng
                 .pick(&["", FOREIGN])
                 .expect("not empty")

@@ -1,5 +1,5 @@
-//! Encounters over the v2 API: somebody loses a right, and uses it where or when that may not be known. Chance alone seldom brings the
-//! two together.
+//! Adds races over the v2 API: a user loses a permission, then uses it on a member or at a time at which the change may
+//! not be visible yet. Random calls rarely produce this overlap.
 
 use crate::chance::Rng;
 use crate::fuzz::v2::{GUARDED, SWITCHING, id, password, plain, put, step};
@@ -9,35 +9,36 @@ use crate::plan::{
 use gatehouse_judge::record::V2Ask;
 use gatehouse_judge::text::Text;
 
-/// A key that everybody here is after.
+/// The key that all of these races use.
 const KEY: &str = "/a";
 
+/// The kind of race between a v2 request and a change of permissions.
 #[derive(Clone, Copy)]
 enum Kind {
-    /// A member that is cut off is asked for what was taken away.
+    /// The user sends the request to a partitioned member after the permission was revoked.
     Lagging,
-    /// A role is taken away, and gets a right afterwards, while its holder's password is compared.
+    /// While the user's password is being compared, the user loses a role, and that role then gains the permission.
     Torn,
-    /// A role loses one right while it gets another.
+    /// One permission is revoked from a role while another is concurrently granted to it.
     Lost,
-    /// A watch is open.
+    /// The permission is revoked while the user has a watch open.
     Watched,
 }
 
-/// What of a plan they add to.
+/// The parts of a v2 plan to which a race is added.
 pub(in crate::fuzz) struct Story<'p> {
     pub(in crate::fuzz) setup: &'p mut Vec<Step>,
     pub(in crate::fuzz) clients: &'p mut Vec<Client>,
     pub(in crate::fuzz) faults: &'p mut Vec<Fault>,
     pub(in crate::fuzz) windows: &'p mut Vec<Window>,
-    /// How many members there are.
+    /// Number of members in the cluster.
     pub(in crate::fuzz) members: u64,
-    /// Whether auth is on from the start.
+    /// Whether auth is enabled from the start.
     pub(in crate::fuzz) is_on: bool,
 }
 
 impl Story<'_> {
-    /// Adds one encounter, with people of its own.
+    /// Adds one random race, with its own users, roles and clients.
     pub(in crate::fuzz) fn meet(mut self, values: &mut u64, rng: &mut Rng) {
         let role = |role: &str, patterns: Vec<Text>| {
             plain(V2Ask::Role {
@@ -153,7 +154,7 @@ impl Story<'_> {
         ask.when.wait_for = Some("given".to_owned());
         let mut wait = step("root", 1, get(true));
         wait.when.wait_for = Some("taken".to_owned());
-        // Whoever has taken the right away cannot have missed that.
+        // Use the member that handled the revocation, which must have applied it.
         self.client("asker", self.other(), vec![wait, ask]);
     }
 
@@ -185,7 +186,7 @@ impl Story<'_> {
         });
     }
 
-    /// Cuts a member off the moment that the step of this label is sent.
+    /// Cuts a follower off from its peers as soon as the step with this label is sent.
     fn cut_off(&mut self, label: &str, rng: &mut Rng) {
         if self.members == 1 {
             return;
@@ -206,7 +207,7 @@ impl Story<'_> {
         });
     }
 
-    /// Holds a moment open at the first member, and nowhere else.
+    /// Adds a delay in the delay window `name` on member 1, and removes it from the other members.
     fn hold_open(&mut self, name: &str) {
         self.windows.retain(|window| window.name != name);
         self.windows.push(Window {

@@ -1,5 +1,6 @@
-//! Races in drawn plans: in some seeds an admin waits for a call of alice to be sent, takes away at once what it rests on, and
-//! writes what she must not see any more. Chance alone seldom brings the two within the same moment.
+//! Adds races between a call and a revocation. An admin waits until a call by alice has been sent, immediately revokes
+//! her role or changes her password, and then writes a value that she must not see. Random calls rarely produce this
+//! overlap.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, login_as, password};
@@ -7,17 +8,18 @@ use crate::fuzz::data_calls::{local_get, plain_put};
 use crate::plan::{Client, MemberName, Members, Span, Step, When, Window};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds that have races.
+/// Fraction of the seeds that have these races.
 const SEEDS: f64 = 0.2;
 
-/// Keys to which alice has a right from the start.
+/// Keys that alice may read and write from the start.
 const KEYS: [&str; 3] = ["a", "a1", "b"];
 
-/// The moments within which something can slip, each held open for so long, milliseconds.
+/// The delay windows in which a revocation can overtake a call.
 const WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
+/// Choices for the longest delay in these windows, in milliseconds.
 const OPEN_MS_MAX: [u64; 3] = [30, 150, 400];
 
-/// What alice is in the middle of.
+/// The call that alice has in flight when her access is revoked.
 #[derive(Clone, Copy)]
 enum Kind {
     Login,
@@ -25,7 +27,8 @@ enum Kind {
     LocalTxn,
 }
 
-/// Adds both clients, or leaves everything as it is. They come last, so that the others stay who they are.
+/// For some seeds, adds alice's client and the admin's. They are appended, so that the other clients keep their
+/// numbers.
 pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, windows: &mut Vec<Window>, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -55,7 +58,7 @@ pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, windows: &mut Vec<Window>,
     }
 }
 
-/// One race, after which everything is as it was.
+/// Adds the steps of one race. Alice's role and password are restored at its end.
 fn race(kind: Kind, round: u64, (racer, rival): (&mut Vec<Step>, &mut Vec<Step>), rng: &mut Rng) {
     let key = *rng.pick(&KEYS).expect("not empty");
     let (begun, taken) = (format!("begun-{round}"), format!("taken-{round}"));
@@ -83,7 +86,7 @@ fn race(kind: Kind, round: u64, (racer, rival): (&mut Vec<Step>, &mut Vec<Step>)
     rival.extend([take, put(key, &format!("secret-{round}"))]);
     let end = rival.last_mut().expect("pushed above");
     end.when.label = Some(taken.clone());
-    // What a token is good for, once everybody has been told.
+    // Test what alice's token still allows after the revocation has been acknowledged.
     let mut last = put(key, &format!("stolen-{round}"));
     last.when.wait_for = Some(taken);
     racer.push(last);

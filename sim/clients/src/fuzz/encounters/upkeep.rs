@@ -1,5 +1,5 @@
-//! Calls that look after the cluster, in drawn plans: in some seeds `root` hands leadership round, has stores built anew and history
-//! forgotten, and looks at members and alarms; and others try the same, with less right to it.
+//! Adds maintenance calls: `root` transfers leadership, defragments, compacts, and lists members and alarms. Other
+//! clients try the same calls with fewer permissions.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{USERS, login_as};
@@ -7,10 +7,10 @@ use crate::fuzz::menu::Menu;
 use crate::plan::{Client, Cluster, MemberName, Members, Span, Step, When};
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds that have such calls.
+/// Fraction of the seeds that have maintenance calls.
 const SEEDS: f64 = 0.15;
 
-/// Longest pauses of a client, milliseconds.
+/// Choices for a client's longest pause, in milliseconds.
 const PAUSES_MS: [u64; 2] = [50, 800];
 
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ const KINDS: [(u64, Kind); 5] = [
     (2, Kind::Compact),
 ];
 
-/// Adds who looks after the cluster, or leaves everything as it is. They come last, so that the others stay who they are.
+/// For some seeds, adds the maintenance clients. They are appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
     if !rng.chance(SEEDS) {
         return;
@@ -46,7 +46,7 @@ pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &m
     }
 }
 
-/// One client, which logs in as `user` or is nobody.
+/// Returns a client that logs in as `user`, or is anonymous if `user` is `None`.
 fn client(
     name: &str,
     user: Option<&str>,
@@ -66,7 +66,7 @@ fn client(
             op: op(kind, cluster, rng),
             when: When {
                 after_ms: Some(pause),
-                // No other can hand leadership over.
+                // Only the leader can transfer leadership.
                 member: matches!(kind, Kind::MoveLeader)
                     .then_some(Members::Named(MemberName::Leader)),
                 ..When::default()
@@ -93,7 +93,7 @@ fn op(kind: Kind, cluster: &Cluster, rng: &mut Rng) -> Op {
             to: rng.between(1, cluster.members),
         },
         Kind::Defragment => Op::Defragment {},
-        // About as many as there are in a short plan.
+        // A short plan reaches about 40 revisions.
         Kind::Compact => Op::Compact {
             revision: i64::try_from(rng.between(1, 40)).expect("small"),
         },

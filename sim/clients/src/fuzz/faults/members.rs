@@ -1,5 +1,6 @@
-//! Members that come and go in drawn plans, one at a time, so that the others remain a majority: a cluster grows by a voter or by a
-//! learner that is promoted, a member leaves, or one that is dead is replaced. Somebody without the right tries the same.
+//! Adds a membership change to some generated plans: a voter is added, a learner is added and promoted, a member is
+//! removed, or a dead member is replaced. Only one member changes at a time, so that the others keep a quorum. A user
+//! without permission also tries to remove members.
 
 use super::exactly;
 use crate::chance::Rng;
@@ -10,21 +11,21 @@ use crate::plan::{
 };
 use gatehouse_judge::record::Op;
 
-/// Share of the seeds in which members come or go.
+/// Returns the fraction of the seeds that have a membership change.
 fn seeds(profile: Profile) -> f64 {
     match profile {
         Profile::Default => 0.2,
         Profile::Auth | Profile::Jwt => 0.1,
         Profile::Disk => 0.3,
-        // Its clients use the v2 API only, which cannot change the members.
+        // The clients of this profile use only the v2 API, which cannot change the membership.
         Profile::V2 => 0.0,
     }
 }
 
-/// How often each step is asked for: it is refused while members are away, or have not caught up.
+/// Number of attempts at each change. A change is rejected while members are unreachable or lagging.
 const TRIES: u64 = 3;
 
-/// Longest pause between two steps, milliseconds.
+/// Longest pause between two steps, in milliseconds.
 const PAUSE_MS_MAX: u64 = 800;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,8 +35,8 @@ enum Kind {
     Replace,
 }
 
-/// Adds who changes the members, and what strikes meanwhile; or leaves everything as it is. It comes last, so that the others
-/// stay who they are.
+/// For some seeds, adds a client that changes the membership, and the faults that go with the change. The client is
+/// appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(
     profile: Profile,
     cluster: &mut Cluster,
@@ -50,7 +51,7 @@ pub(in crate::fuzz) fn add(
         _ => &[Kind::Grow, Kind::Shrink, Kind::Replace, Kind::Replace],
     };
     let kind = *rng.pick(kinds).expect("not empty");
-    // A majority must be left for good, whoever else leaves.
+    // Remove disk corruption, because together with a removed member it could destroy the quorum permanently.
     faults.retain(|fault| !matches!(fault.kind, FaultKind::DiskRot { .. }));
     let mut steps = vec![login("root")];
     let old = rng.between(1, cluster.members);
@@ -81,13 +82,13 @@ pub(in crate::fuzz) fn add(
         }
     }
     clients.push(client("steward", steps));
-    // Auth may be off just then: with one member dead, nobody else's removal would leave a majority.
+    // Skip this client if a member is dead. Its removals would succeed while auth is disabled, and destroy the quorum.
     if kind != Kind::Replace && rng.chance(0.5) {
         clients.push(intruder(cluster, rng));
     }
 }
 
-/// The end of a member: it has no power any more, and what it stored may have rotted.
+/// Returns a fault that stops `member` permanently: a power loss, sometimes with disk corruption.
 fn death(member: u64, rng: &mut Rng) -> Fault {
     let member = Members::One(member);
     let kind = if rng.chance(0.3) {
@@ -108,7 +109,7 @@ fn death(member: u64, rng: &mut Rng) -> Fault {
     }
 }
 
-/// Alice, who has no say in this.
+/// Returns a client that tries to remove members as alice, who is not an admin.
 fn intruder(cluster: &Cluster, rng: &mut Rng) -> Client {
     let mut steps = vec![login("alice")];
     for _ in 0..rng.between(1, 4) {
@@ -118,7 +119,7 @@ fn intruder(cluster: &Cluster, rng: &mut Rng) -> Client {
     client("intruder", steps)
 }
 
-/// The same step again and again. Once it is done, it is refused, which does no harm.
+/// Returns several attempts at `op`. Attempts after the first success are rejected, which is harmless.
 fn tries(op: &Op, rng: &mut Rng) -> Vec<Step> {
     (0..TRIES).map(|_| after(op.clone(), rng)).collect()
 }

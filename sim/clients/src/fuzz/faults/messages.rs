@@ -1,19 +1,21 @@
-//! Single messages between members in drawn plans: in some seeds they are lost, late and doubled for a while.
+//! Adds message faults to some generated plans: for a while, individual messages between members are lost, delayed or
+//! duplicated.
 
 use crate::chance::Rng;
 use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFates, Span};
 
-/// Share of the seeds in which that happens.
+/// Fraction of the seeds that have message faults.
 const SEEDS: f64 = 0.2;
 
-/// Shares of the messages with a fate of their own.
+/// Choices for the fraction of messages that are lost, duplicated or delayed.
 const SHARES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
 
-/// Latest start and longest duration, milliseconds: some of these faults last as long as the clients do.
+/// Latest start of the fault, in milliseconds.
 const AT_MS_MAX: u64 = 4_000;
+/// Longest duration of the fault, in milliseconds. Some of these faults last as long as the clients run.
 const FOR_MS_MAX: u64 = 6_000;
 
-/// Adds such a fault, or leaves everything as it is. It comes last, so that the others strike as they did.
+/// For some seeds, adds a message fault. It is appended, so that the other faults are not affected.
 pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
     if cluster.members == 1 || !rng.chance(SEEDS) {
         return;

@@ -1,4 +1,5 @@
-//! What goes wrong, and when: kinds by the profile, times within what the clients need.
+//! Generates the fault schedule. The profile selects the kinds of faults, and their times fall within the clients'
+//! running time.
 
 pub(super) mod members;
 pub(super) mod messages;
@@ -11,13 +12,13 @@ use crate::plan::{
     Cluster, Direction, DiskOperation, Fault, FaultKind, FaultTime, MemberName, Members, Span,
 };
 
-/// Last moment at which a fault strikes, milliseconds since the clients started.
+/// Latest start of a fault, in milliseconds after the clients have started.
 const LAST_MS: u64 = 7_000;
 
-/// Longest that a fault lasts, milliseconds.
+/// Choices for the longest duration of a fault, in milliseconds.
 const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
 
-/// Longest that nobody is up, milliseconds.
+/// Longest time for which all members are down, in milliseconds.
 const ALL_DOWN_MS_MAX: u64 = 700;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +66,7 @@ const DISKS: [(u64, Kind); 5] = [
 
 const CLOCKS: [(u64, Kind); 2] = [(1, Kind::ClockDrift), (1, Kind::ClockJump)];
 
-/// The same where much depends on them.
+/// Clock faults with higher weights, for the `jwt` profile, in which token expiry depends on clocks.
 const WRONG_CLOCKS: [(u64, Kind); 2] = [(6, Kind::ClockDrift), (14, Kind::ClockJump)];
 
 fn menu(profile: Profile, rng: &mut Rng) -> Menu<Kind> {
@@ -82,7 +83,7 @@ pub(super) fn faults(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<
     let menu = menu(profile, rng);
     let least = u64::from(profile == Profile::Disk);
     let mut faults = Vec::new();
-    // The others must be a quorum for good.
+    // Limit disk corruption, so that the undamaged members always form a quorum.
     let mut may_rot = (cluster.members - 1) / 2;
     for _ in 0..rng.between(least, 5) {
         let kind = menu.draw(rng);
@@ -94,7 +95,8 @@ pub(super) fn faults(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<
         }
         let mut when = time(rng);
         if kind == Kind::KillAll || cluster.members == 1 {
-            // Nobody serves meanwhile; clients repeat calls for about a second, and then have nothing to go on with.
+            // No member serves during this fault. Keep it short, because clients give up after retrying for about a
+            // second.
             when.for_ms = Some(exactly(rng.between(20, ALL_DOWN_MS_MAX)));
         }
         if kind == Kind::KillAll {
@@ -149,7 +151,8 @@ fn direction(rng: &mut Rng) -> Direction {
     }
 }
 
-/// Two sides of the members, neither of them empty; none of a single member.
+/// Splits the members into two non-empty groups. Returns `None` if all members end up in one group, as a single member
+/// always does.
 fn sides(cluster: &Cluster, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
     let alone = rng.between(1, cluster.members);
     let (a, b): (Vec<u64>, Vec<u64>) =

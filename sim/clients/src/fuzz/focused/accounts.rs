@@ -1,10 +1,10 @@
-//! Calls about users and roles that broad plans leave out: with `root`, with unknown names, and with ranges that hold nothing.
+//! Generates user and role calls that broad plans omit: calls on `root`, on unknown names and on empty ranges.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{ALICES_ROLE, ROLES, USERS, grant, login_as, password};
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// A question that changes nothing.
+/// Generates a read-only auth call.
 pub(super) fn question(rng: &mut Rng) -> Op {
     match rng.between(1, 7) {
         1 => Op::AuthStatus {},
@@ -19,7 +19,7 @@ pub(super) fn question(rng: &mut Rng) -> Op {
     }
 }
 
-/// A change of permissions that is likely to succeed, and to matter.
+/// Generates a change of permissions that is likely to succeed and to affect other calls.
 pub(super) fn regrant(rng: &mut Rng) -> Vec<Op> {
     let (mut role, mut grant) = (rng.one_of(&ROLES), grant(rng));
     if rng.chance(0.3) {
@@ -39,7 +39,8 @@ pub(super) fn regrant(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// A call at the edge of the rules. Root keeps its password, so that the final check can log in whenever auth is on.
+/// Generates calls that test an edge case of the auth rules. Root's password never changes, so that the liveness check
+/// can log in whenever auth is enabled.
 pub(super) fn oddity(rng: &mut Rng) -> Vec<Op> {
     let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
     let (user, password) = (name.into(), password(name, 1).into());
@@ -69,7 +70,7 @@ pub(super) fn oddity(rng: &mut Rng) -> Vec<Op> {
     vec![op]
 }
 
-/// Tries to switch auth on while root, or its role, is missing.
+/// Returns calls that try to enable auth while the user `root` or its role is missing, and then restore both.
 fn without_root(rng: &mut Rng) -> Vec<Op> {
     let root = || "root".into();
     let loss = match rng.between(1, 3) {

@@ -1,4 +1,4 @@
-//! A client that renews many leases over one keep-alive stream, as etcd's clients do.
+//! Generates a client that renews many leases over one keep-alive stream, as etcd's clients do.
 
 use super::stage::{Stage, after};
 use crate::chance::Rng;
@@ -9,7 +9,7 @@ const FIRST_LEASE: i64 = 1_000;
 
 const TTL_S: i64 = 5;
 
-/// etcd's clients renew a lease after a third of its time, milliseconds.
+/// Interval between renewals, in milliseconds. etcd's clients renew a lease after a third of its TTL.
 const RENEWAL_INTERVAL_MS: u64 = 1_600;
 
 pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {

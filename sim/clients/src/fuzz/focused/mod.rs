@@ -1,6 +1,6 @@
-//! Focused plans: short and dense, with one topic and one kind of trouble. Clients make many calls of the topic, with every option
-//! that those have, while the trouble takes its course. Such a plan costs less than a broad one, and reaches what needs several
-//! steps in the right order.
+//! Generates focused plans, which are short and dense and have one workload topic and one nemesis (fault scenario).
+//! Clients make many calls on the topic, with all their options, while the faults happen. A focused plan is cheaper to
+//! run than a broad one, and reaches states that need several steps in the right order.
 
 mod accounts;
 mod keep_alives;
@@ -22,7 +22,7 @@ use crate::plan::{Plan, Span};
 use stage::Stage;
 use trouble::Trouble;
 
-/// What the clients do.
+/// The workload of a focused plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Topic {
     Keys,
@@ -48,19 +48,19 @@ const TOPICS: [(u64, Topic); 9] = [
     (1, Topic::KeepAlives),
 ];
 
-/// Share of the default profile's plans with signed tokens.
+/// Fraction of the `default` profile's focused plans that use JWTs.
 const SIGNED: f64 = 0.3;
 
-/// Fills a plan in which nobody does anything.
+/// Fills an empty plan with a random topic and nemesis.
 pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
     let is_signed = profile == Profile::Jwt || profile == Profile::Default && rng.chance(SIGNED);
     let topic = Menu::all_of(&TOPICS).draw(rng);
     let trouble = match topic {
-        // An alarm whose end is lost would stay for ever.
+        // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
         Topic::Upkeep => Trouble::None,
         Topic::KeepAlives => rng.one_of(&[Trouble::None, Trouble::None, Trouble::Elections]),
         Topic::Freshness => rng.one_of(&[Trouble::Elections, Trouble::LateMessages, Trouble::Lag]),
-        // A snapshot takes open watches over changes that their member never applied.
+        // Installing a snapshot moves open watches past changes that their member never applied.
         Topic::Watches if rng.chance(0.25) => Trouble::Snapshot,
         _ => Trouble::draw(profile, rng),
     };
@@ -93,7 +93,7 @@ pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
     let mut plan = stage.plan;
     if is_signed {
         let mut tokens = signed::tokens(&plan.cluster, rng);
-        // Broad plans have the other methods, which take longer than the rest of a call.
+        // Use the fast method. Broad plans cover the others, which take longer than the rest of a call.
         tokens.method = "HS256".to_owned();
         tokens.verify_only.clear();
         signed::clients(&mut plan.clients, &tokens, &plan.cluster, rng);

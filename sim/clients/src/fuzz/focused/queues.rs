@@ -1,14 +1,15 @@
-//! Users who wait for a lock or an election, while root takes their leases, their keys and their permissions.
+//! Generates users who wait for a lock or an election while root revokes their leases, deletes their keys and changes
+//! their permissions.
 
 use super::stage::Stage;
 use crate::chance::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 use gatehouse_judge::text::Text;
 
-/// The lock or election, and the role that may use it.
+/// Name of the lock or election, and of the role that may use it.
 const NAME: &str = "queue";
 
-/// Who waits, and with which lease.
+/// The user and lease ID of each waiting client.
 const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss", 4)];
 
 pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
@@ -55,7 +56,7 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
     }
 }
 
-/// Waits for the turn, uses it, and mostly gives it back.
+/// Returns one round of calls that acquire the lock or leadership, use it, and usually release it.
 fn turn(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
     let says = |what: &str| Text::from(format!("{lease} {what} {round}"));
     let mut ops = if is_election {
@@ -71,7 +72,7 @@ fn turn(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
                 value: says("leads"),
                 elected: 0,
             },
-            // Sometimes with the key of another term of office.
+            // Sometimes resign with the revision of a different leader key.
             Op::Resign {
                 name: name(),
                 lease,
@@ -90,7 +91,7 @@ fn turn(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
             },
         ]
     };
-    // As a client does whose call has timed out.
+    // Sometimes send the first call twice, as a client does after a timeout.
     if rng.chance(0.3) {
         ops.insert(0, ops[0].clone());
     }

@@ -1,4 +1,4 @@
-//! A client that changes something at one member, and at once relies on the change at another.
+//! Generates a client that makes a change on one member and immediately depends on the change on another member.
 
 use super::stage::{Stage, after};
 use crate::chance::Rng;
@@ -24,13 +24,13 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
         client.steps.extend(changes.map(Step::plain));
         let mut step = Step::plain(reliance);
         step.when.member = Some(behind.clone());
-        // Root keeps its own token.
+        // Store the login in another session, so that the client keeps root's token.
         step.when.session = matches!(step.op, Op::Login { .. }).then(|| "other".to_owned());
         client.steps.push(step);
     }
 }
 
-/// Changes, and a call that must see them.
+/// Generates changes, and a call that must observe them.
 fn draw(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     let name = format!("new-{round}");
     let text = || name.as_str().into();

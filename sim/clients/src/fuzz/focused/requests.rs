@@ -1,4 +1,4 @@
-//! Requests for keys, with all their options.
+//! Generates key-value requests with all their options.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::{KEYS, RANGES};
@@ -7,14 +7,14 @@ use gatehouse_judge::record::{
 };
 use gatehouse_judge::text::Text;
 
-/// The leases that requests name.
+/// Lease IDs that the requests use.
 pub(super) const LEASES: [i64; 3] = [1, 2, 3];
 
-/// The requests of one plan.
+/// Generates the key-value requests of one plan.
 pub(super) struct Requests {
-    /// Share of the puts with a lease.
+    /// Fraction of the puts that have a lease.
     leased: f64,
-    /// Revisions at which history is compacted. Reads and watches ask for them and their neighbours.
+    /// Revisions at which the plan compacts. Reads and watches use these revisions and their neighbours.
     landmarks: [i64; 3],
     values: u64,
 }
@@ -38,7 +38,7 @@ impl Requests {
         };
         let is_leased = !options.ignore_lease && rng.chance(self.leased);
         let lease = if is_leased { rng.one_of(&LEASES) } else { 0 };
-        // Long values take another way to the disk.
+        // Large values are stored through a different code path.
         let width = if rng.chance(0.05) { 220 } else { 0 };
         let value = match options.ignore_value {
             true => Text::default(),
@@ -61,7 +61,7 @@ impl Requests {
         }
     }
 
-    /// A read, which may come in parts if it stands `alone`.
+    /// Generates a read. Only a read outside a transaction can be streamed in parts.
     pub(super) fn get(&self, alone: bool, rng: &mut Rng) -> Op {
         let (key, range_end) = target(rng);
         let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
@@ -116,7 +116,7 @@ impl Requests {
         }
     }
 
-    /// A transaction with at most `depth` levels inside it.
+    /// Generates a transaction with at most `depth` levels of nested transactions.
     pub(super) fn txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
         if rng.chance(0.4) {
             return self.txn_of_one(depth, rng);
@@ -139,7 +139,7 @@ impl Requests {
         }
     }
 
-    /// A transaction with a single part, so that one permission decides about it.
+    /// Generates a transaction with a single comparison or operation, so that one permission check decides its outcome.
     fn txn_of_one(&mut self, depth: u64, rng: &mut Rng) -> Op {
         let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
         let branch = if rng.chance(0.7) {
@@ -205,7 +205,7 @@ impl Requests {
         Compare::new(key, range_end, rng.one_of(&relations), operand)
     }
 
-    /// With this `chance` a revision at or beside a landmark, else 0.
+    /// With probability `chance`, returns a revision at or next to a compaction revision. Otherwise returns 0.
     fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
         if rng.chance(chance) {
             rng.one_of(&self.landmarks) + rng.one_of(&[-1, 0, 0, 1])
@@ -218,20 +218,20 @@ impl Requests {
 fn target(rng: &mut Rng) -> (Text, Text) {
     let (key, range_end) = match rng.between(1, 4) {
         1 => (rng.one_of(&KEYS), ""),
-        // What alice may use at first.
+        // The range that alice may use from the start.
         2 => ("a", "c"),
         _ => rng.one_of(&RANGES),
     };
     (key.into(), range_end.into())
 }
 
-/// A call about a lease.
+/// Generates a random lease call.
 pub(super) fn lease_call(rng: &mut Rng) -> Op {
     let lease = rng.one_of(&LEASES);
     match rng.between(1, 12) {
         1..=3 => Op::LeaseGrant {
             lease,
-            // The last is a second more than any lease may have.
+            // The last TTL is one second above the maximum.
             ttl: rng.one_of(&[1, 1, 1, 2, 2, 2, 0, 9_000_000_001]),
         },
         4 | 5 => Op::LeaseRevoke { lease },

@@ -1,4 +1,4 @@
-//! A focused plan in the making.
+//! A builder for focused plans.
 
 use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
@@ -6,17 +6,17 @@ use crate::fuzz::encounters::before_auth_is_on;
 use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberName, Members, Plan, Span, Step};
 use gatehouse_judge::record::Op;
 
-/// In place of a user, for a client that does not log in.
+/// User name that stands for a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
-/// The plan, and what its topic has to know of its trouble.
+/// A focused plan under construction, with the facts about its faults that the workload needs.
 pub(super) struct Stage {
     pub(super) plan: Plan,
-    /// For how long clients should work, milliseconds.
+    /// Time for which the clients should run, in milliseconds.
     pub(super) lasts_ms: u64,
-    /// The member that falls behind.
+    /// The member that the faults cause to lag, if any.
     pub(super) laggard: Option<u64>,
-    /// The member that restarts or joins, if a client is to poll it meanwhile.
+    /// The member that restarts or joins, if a client should poll it during its start.
     pub(super) starting: Option<u64>,
 }
 
@@ -30,18 +30,18 @@ impl Stage {
         }
     }
 
-    /// Adds a step to the set-up.
+    /// Adds a set-up step that runs before auth is enabled.
     pub(super) fn prepare(&mut self, op: Op) {
         before_auth_is_on(&mut self.plan.setup, op);
     }
 
-    /// Members that keep up with the log.
+    /// Returns all members except the lagging one, to be used round-robin.
     pub(super) fn ahead(&self) -> Members {
         let all = 1..=self.plan.cluster.members;
         Members::Rotate(all.filter(|member| Some(*member) != self.laggard).collect())
     }
 
-    /// Where a client calls: often the member that falls behind.
+    /// Chooses the member that a client calls, with a bias towards the lagging member.
     pub(super) fn somewhere(&self, rng: &mut Rng) -> Members {
         match (rng.between(1, 4), self.laggard) {
             (1, _) => Members::Named(MemberName::Any),
@@ -50,7 +50,8 @@ impl Stage {
         }
     }
 
-    /// Adds a client that logs in as `user` and spreads its calls over the plan's time. It repeats calls as etcd's clients do.
+    /// Adds a client that logs in as `user` and spreads `ops` over the plan's duration. It retries as etcd's clients
+    /// do.
     pub(super) fn client(&mut self, user: &str, member: Members, ops: Vec<Op>) -> &mut Client {
         let high = 2 * self.lasts_ms / (ops.len() as u64 + 1);
         let mut steps = vec![Step::plain(login_as(user))];
@@ -68,7 +69,7 @@ impl Stage {
         self.plan.clients.last_mut().expect("it was just added")
     }
 
-    /// Adds a fault.
+    /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns its timing for further changes.
     pub(super) fn fault(&mut self, kind: FaultKind, at_ms: u64, for_ms: u64) -> &mut FaultTime {
         let exactly = |ms| Span { low: ms, high: ms };
         let when = FaultTime {
@@ -81,7 +82,7 @@ impl Stage {
     }
 }
 
-/// A step after a pause of `low` to `high` milliseconds.
+/// Returns a step that runs after a pause of `low` to `high` milliseconds.
 pub(super) fn after(low: u64, high: u64, op: Op) -> Step {
     let mut step = Step::plain(op);
     step.when.after_ms = Some(Span { low, high });

@@ -1,4 +1,5 @@
-//! Users with several short-lived tokens each: some are used, some forgotten, and some pushed out by newer ones.
+//! Generates users with several short-lived tokens each. Some tokens stay in use, some expire unused, and some are
+//! evicted by newer ones.
 
 use super::stage::{Stage, after};
 use crate::chance::Rng;
@@ -34,7 +35,7 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
             client.steps.push(step);
         }
         if rng.chance(0.25) {
-            // With the first token, which must have expired by then.
+            // This put uses the client's first token, which must have expired by then.
             client
                 .steps
                 .push(after(4 * TTL_MS, 5 * TTL_MS, plain_put("a", "late")));

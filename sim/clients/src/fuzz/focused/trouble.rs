@@ -1,4 +1,4 @@
-//! What goes wrong in a focused plan, and the cluster that it needs.
+//! The nemeses of focused plans: each is a fault scenario, with the cluster configuration that it needs.
 
 use super::stage::{Stage, after};
 use crate::chance::Rng;
@@ -8,21 +8,22 @@ use crate::fuzz::shape;
 use crate::plan::{Direction, FaultKind, MemberName, Members, MessageFates, Span, Window};
 use gatehouse_judge::record::Op;
 
+/// The fault scenario of a focused plan.
 #[derive(Clone, Copy)]
 pub(super) enum Trouble {
-    /// Nothing, and a single member: only the answers count.
+    /// No faults, and a single member. Only the correctness of the responses is tested.
     None,
-    /// A single member loses its power, and has nobody to repair what it forgot.
+    /// A single member loses power, and has no peers from which to recover lost data.
     Restarts,
-    /// A member is away until it needs a snapshot, and may then lead.
+    /// A member is unavailable until it needs a snapshot, and may then become leader.
     Snapshot,
-    /// A member hears of everything late.
+    /// One member receives all messages from its peers late.
     Lag,
-    /// Messages overtake each other.
+    /// Messages between members are delayed and reordered.
     LateMessages,
-    /// The leadership moves again and again, and members lose their power just then.
+    /// Leadership is transferred repeatedly, with faults such as power losses during the transfers.
     Elections,
-    /// All members lose their power, and one of them comes back long before the others.
+    /// All members lose power, and one restarts long before the others.
     Outage,
     /// A new member joins.
     Join,
@@ -87,7 +88,8 @@ fn restarts(stage: &mut Stage, rng: &mut Rng) {
         );
     }
     stage.starting = rng.chance(0.5).then_some(1);
-    // That syncs the store, so that a start reads rows instead of applying the journal again.
+    // Defragmenting syncs the store, so that a restart reads rows from the store instead of replaying the write-ahead
+    // log (WAL).
     if rng.chance(0.5) {
         stage.client("root", Members::One(1), vec![Op::Defragment {}; 2]);
     }
@@ -150,7 +152,7 @@ fn snapshot(stage: &mut Stage, rng: &mut Rng) {
             interrupt_transfer(stage, laggard, from + away, rng);
         }
     } else {
-        // Only a connection that breaks loses the entries that are on their way.
+        // Keep the partition until the connection breaks, because only then are the entries in transit lost.
         stage.lasts_ms += 1_200;
         stage.fault(FaultKind::CutOff { member, direction }, from, away + 1_200);
     }
@@ -172,7 +174,7 @@ fn snapshot(stage: &mut Stage, rng: &mut Rng) {
     }
 }
 
-/// Makes the transfer slow that begins at `back_ms`, and takes the power from one of its ends.
+/// Slows down the snapshot transfer that begins at `back_ms`, and cuts the power of its sender or receiver.
 fn interrupt_transfer(stage: &mut Stage, laggard: u64, back_ms: u64, rng: &mut Rng) {
     let name = gatehouse::window::Window::SnapshotPartToNext
         .name()

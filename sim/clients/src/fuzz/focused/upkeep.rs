@@ -1,4 +1,4 @@
-//! Alarms and learners, asked for in every wrong order, by root and by those who may not.
+//! Generates alarm and learner calls in arbitrary order, sent by root and by callers without permission.
 
 use super::requests::{Requests, lease_call};
 use super::stage::{ANONYMOUS, Stage};
@@ -6,7 +6,8 @@ use crate::chance::Rng;
 use crate::plan::Members;
 use gatehouse_judge::record::Op;
 
-/// For a single member. Its learners never start, so it remains a majority.
+/// Adds the maintenance workload to a single-member plan. The learners never start, so the member alone remains a
+/// quorum.
 pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
     stage.plan.cluster.spares = 2;
     let learner = |new| Op::MemberAdd { new, learner: true };

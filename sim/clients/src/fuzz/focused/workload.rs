@@ -1,4 +1,4 @@
-//! Topics that are a mix of calls, made by root and by users with different permissions.
+//! Workload topics that are a weighted mix of calls, made by root and by users with different permissions.
 
 use super::accounts::{oddity, question, regrant};
 use super::requests::{LEASES, Requests, lease_call};
@@ -15,9 +15,11 @@ use Kind::{
     Admin, Compact, Delete, Get, Glance, Lease, Login, Oddity, Put, Question, Regrant, Txn,
 };
 
-/// After so many calm milliseconds the judge demands what is overdue, such as an event of a watch.
+/// Time without faults after which the checker requires that pending effects, such as watch events, have happened, in
+/// milliseconds.
 const OVERDUE_MS: u64 = 2_300;
 
+/// The kind of a call in a workload's mix.
 #[derive(Clone, Copy)]
 enum Kind {
     Put,
@@ -25,7 +27,6 @@ enum Kind {
     Delete,
     Txn,
     Compact,
-    /// A short watch.
     Glance,
     Lease,
     Login,
@@ -35,14 +36,14 @@ enum Kind {
     Oddity,
 }
 
-/// Draws the calls of one plan.
+/// Generates the calls of one focused plan.
 struct Workload {
     requests: Requests,
     admin: AdminCalls,
 }
 
 impl Workload {
-    /// `leased` is the share of the puts with a lease.
+    /// Creates a generator in which the given fraction of the puts has a lease.
     fn new(leased: f64, rng: &mut Rng) -> Workload {
         Workload {
             requests: Requests::new(leased, rng),
@@ -50,7 +51,8 @@ impl Workload {
         }
     }
 
-    /// Adds a client with `count` calls of the `mix`. Root stays with members that keep up, so that there is something to miss.
+    /// Adds a client that makes `count` calls from `mix`. Root uses only up-to-date members, so that the lagging member
+    /// has changes to miss.
     fn add(
         &mut self,
         stage: &mut Stage,
@@ -59,7 +61,7 @@ impl Workload {
         mix: &[(u64, Kind)],
         rng: &mut Rng,
     ) {
-        // A single member answers twice as many calls for the same cost.
+        // A single member can serve twice as many calls for the same simulation cost.
         let count = if stage.plan.cluster.members == 1 {
             2 * count
         } else {
@@ -77,9 +79,9 @@ impl Workload {
         stage.client(user, member, ops).retry = user == "root" || rng.chance(0.6);
     }
 
-    /// Adds two users who are no admins, and sometimes a client without a token.
+    /// Adds clients for two users who are not admins, and sometimes an anonymous client.
     fn users(&mut self, stage: &mut Stage, count: u64, mix: &[(u64, Kind)], rng: &mut Rng) {
-        // Dave has no other role, so he may only read or only write.
+        // Dave has no other role, so he can either only read or only write.
         let (role, kind) = (
             || "half".into(),
             rng.one_of(&[GrantKind::Read, GrantKind::Write]),
@@ -131,7 +133,7 @@ fn grant_leases(stage: &mut Stage, ttl: i64) {
     }
 }
 
-/// Reads, writes and transactions around compactions.
+/// Adds reads, writes and transactions, interleaved with compactions.
 pub(super) fn keys(stage: &mut Stage, rng: &mut Rng) {
     grant_leases(stage, 60);
     let mut workload = Workload::new(0.2, rng);
@@ -148,7 +150,7 @@ pub(super) fn keys(stage: &mut Stage, rng: &mut Rng) {
     workload.users(stage, 12, &mix, rng);
 }
 
-/// Changes of users and roles, by admins and by those who may not.
+/// Adds changes to users and roles, made by admins and attempted by users without permission.
 pub(super) fn accounts(stage: &mut Stage, rng: &mut Rng) {
     if rng.chance(0.5) {
         stage.prepare(Op::RoleAdd {
@@ -171,7 +173,7 @@ pub(super) fn accounts(stage: &mut Stage, rng: &mut Rng) {
     workload.users(stage, 14, &mix, rng);
 }
 
-/// Leases that users with different permissions share, and that end.
+/// Adds leases that are shared by users with different permissions and expire during the run.
 pub(super) fn leases(stage: &mut Stage, rng: &mut Rng) {
     grant_leases(stage, rng.number(1, 2));
     let mut workload = Workload::new(0.7, rng);
@@ -185,7 +187,7 @@ pub(super) fn leases(stage: &mut Stage, rng: &mut Rng) {
     ];
     workload.add(stage, "root", 22, &mix, rng);
     workload.users(stage, 13, &mix, rng);
-    // Nobody else touches this one, and its renewals meet its expiry.
+    // No other client uses this lease, and its renewals race with its expiry.
     let lease = 9;
     let keeper = stage.client("root", stage.ahead(), Vec::new());
     keeper
@@ -197,7 +199,7 @@ pub(super) fn leases(stage: &mut Stage, rng: &mut Rng) {
             .push(after(950, 1_060, Op::LeaseKeepAlive { lease }));
     }
     if rng.chance(0.6) {
-        // Nobody renews these, and the run goes on until they are overdue.
+        // These leases are never renewed, and the run continues until they must have expired.
         let grants = (10..15).map(|lease| Op::LeaseGrant { lease, ttl: 2 });
         let witness = stage.client("root", stage.ahead(), grants.collect());
         let end = 3_000 + OVERDUE_MS;
@@ -205,7 +207,7 @@ pub(super) fn leases(stage: &mut Stage, rng: &mut Rng) {
     }
 }
 
-/// Watches that stay open while keys, permissions and the history change.
+/// Adds watches that stay open during writes, permission changes and compactions.
 pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
     grant_leases(stage, rng.number(1, 3));
     let mut workload = Workload::new(0.15, rng);
@@ -237,7 +239,7 @@ pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
         let watcher = stage.client(user, stage.somewhere(rng), Vec::new());
         watcher.steps.push(watch);
     }
-    // This one moves from member to member, and resumes its watch each time.
+    // This client moves from member to member, and resumes its watch each time.
     let everywhere = Members::Rotate((1..=stage.plan.cluster.members).collect());
     let mut resumed = after(0, 20, watch_with_progress(stage.lasts_ms / 5));
     (resumed.when.resume, resumed.when.repeat) = (true, Some(6));
@@ -245,13 +247,13 @@ pub(super) fn watches(stage: &mut Stage, rng: &mut Rng) {
         .client("root", everywhere, Vec::new())
         .steps
         .push(resumed);
-    // An event is overdue only if the cluster was calm for a while before it as well.
+    // The checker requires an event only if there was also no fault for a while before it, so start these clients late.
     for client in stage.plan.clients[first..].iter_mut().filter(|_| is_calm) {
         client.steps[0] = after(OVERDUE_MS, OVERDUE_MS, client.steps[0].op.clone());
     }
 }
 
-/// Every kind of read, right behind writes at other members.
+/// Adds reads of every kind that closely follow writes on other members, to detect stale reads.
 pub(super) fn freshness(stage: &mut Stage, rng: &mut Rng) {
     let mut workload = Workload::new(0.0, rng);
     for _ in 0..2 {

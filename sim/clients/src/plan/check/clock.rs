@@ -1,15 +1,16 @@
-//! Checks what a plan says about clocks.
+//! Validates a plan's clock drifts and clock jumps.
 
 use super::value::{Checked, wrong};
 use crate::plan::{FaultKind, Plan};
 
-/// Fastest and slowest clock of a member, millionths: a tenth, a hundred times what real clocks do.
+/// Maximum clock drift in either direction, in parts per million. This is 10 %, a hundred times the drift of real
+/// clocks.
 const DRIFT_PPM_MAX: u64 = 100_000;
-/// Farthest jump of a member's time of day, milliseconds: a day.
+/// Maximum jump of a member's wall clock, in milliseconds: one day.
 const JUMP_MS_MAX: u64 = 86_400_000;
 
 impl Plan {
-    /// Every member's own drift.
+    /// Checks `cluster.drift_ppm`.
     pub(super) fn check_drift(&self) -> Checked {
         let drifts = &self.cluster.drift_ppm;
         let field = "cluster.drift_ppm";
@@ -23,7 +24,7 @@ impl Plan {
     }
 }
 
-/// How far a fault may turn a clock; other faults pass.
+/// Checks the size of a clock drift or clock jump. Accepts all other kinds of faults.
 pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
     match kind {
         FaultKind::ClockDrift { ppm, .. } => within(&format!("{field}, ppm"), *ppm, DRIFT_PPM_MAX),

@@ -1,12 +1,12 @@
-//! Checks a plan's bandwidth, sync time and CPU time.
+//! Validates a plan's bandwidth, sync time and CPU time.
 
 use super::value::{Checked, latency, wrong};
 use crate::plan::Plan;
 
-/// Highest `network.bandwidth_kbit`: 100 Gbit/s.
+/// Maximum of `network.bandwidth_kbit`: 100 Gbit/s.
 const BANDWIDTH_KBIT_MAX: u64 = 100_000_000;
 
-/// Highest `cluster.row_us`: a second.
+/// Maximum of `cluster.row_us`: one second.
 const ROW_US_MAX: u64 = 1_000_000;
 
 impl Plan {

@@ -1,20 +1,21 @@
-//! Checks what a plan says about disks.
+//! Validates a plan's disk faults.
 
 use super::value::{Checked, latency, wrong};
 use crate::plan::{FaultKind, Plan, Span};
 
-/// Most operations until a power cut: some thousand commits.
+/// Maximum number of disk operations before a power cut. This is a few thousand commits.
 const OPERATIONS_MAX: u64 = 100_000;
-/// Most bytes that rot at once.
+/// Maximum number of bytes that one fault corrupts.
 const ROT_BYTES_MAX: u64 = 4_096;
-/// Most operations that fail, if they are counted.
+/// Maximum of `next`, the number of operations that a `disk-error` fault fails.
 const FAILING_MAX: u64 = 1_000_000;
-/// Most room on a full disk, bytes.
+/// Maximum free space on a full disk, in bytes.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 
 impl Plan {
-    /// A store that has rotted may have to stay closed, one that is gone stays away, and nobody replaces either: the others must be a
-    /// quorum. Whom a fault will hit is not known yet, so each counts as another member.
+    /// Checks that disk corruption and disk loss leave a quorum. A member with a corrupted or lost store may never
+    /// return, and is not replaced. The targets of faults are not known in advance, so each fault is assumed to hit a
+    /// different member.
     pub(super) fn check_rot(&self) -> Checked {
         let takes = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })
@@ -33,7 +34,7 @@ impl Plan {
     }
 }
 
-/// How badly a disk may fail; other faults pass.
+/// Checks the parameters of a disk fault. Accepts all other kinds of faults.
 pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
     match kind {
         FaultKind::PowerCut { operations, .. } => {

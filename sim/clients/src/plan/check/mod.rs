@@ -1,5 +1,6 @@
-//! Refuses plans that parse but that no run could make sense of: numbers out of range, members, labels, windows and
-//! bugs that do not exist, steps that wait for each other. Each refusal names the field and says what is allowed.
+//! Validates plans that parse but cannot be run. It rejects numbers out of range, steps that wait for each other, and
+//! references to members, labels, delay windows or planted bugs that do not exist. Each error names the field and says
+//! what is allowed.
 
 mod clock;
 mod cost;
@@ -24,21 +25,21 @@ use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 use value::{Checked, latency, name, rate, span, time, wrong};
 
-/// Most members: etcd advises against more than 7.
+/// Maximum number of members. etcd advises against more than 7.
 pub const MEMBERS_MAX: u64 = 7;
-/// Most clients; each is a task with a connection to every member.
+/// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Shortest lifetime of tokens: reports of use are sent four times in a lifetime, from tick to tick.
+/// Minimum token TTL, in heartbeats. Members report token use four times per TTL, and only on a tick.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
-/// Most steps of a plan, repetitions counted; keeps a history within what the judge takes.
+/// Maximum number of steps in a plan, counting repetitions. Keeps histories within the checker's limits.
 pub(super) const STEPS_MAX: u64 = 10_000;
-/// Most faults.
+/// Maximum number of faults in a plan.
 pub(super) const FAULTS_MAX: usize = 1_000;
 impl Plan {
-    /// Checks everything that the types do not.
+    /// Validates everything about the plan that its types do not enforce.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns an error for the first invalid field.
     pub fn check(&self) -> Checked {
         if self.version != VERSION {
             return wrong(
@@ -222,7 +223,7 @@ impl Plan {
         }
     }
 
-    /// Every step with a description of where it stands.
+    /// Returns every step with a description of its position in the plan, for error messages.
     fn steps(&self) -> impl Iterator<Item = (String, &Step)> {
         let setup = self
             .setup
@@ -349,7 +350,8 @@ impl Plan {
         transaction::check(field, &step.op, 1)
     }
 
-    /// Spares are added and promoted; members are removed, lead, or have no space.
+    /// Checks the member that `op` names. Only a spare can be added or promoted, while any machine can be removed, made
+    /// leader or named in an alarm.
     fn check_change(&self, field: &str, op: &Op) -> Checked {
         let field = format!("{field}, member");
         match op {
@@ -427,7 +429,8 @@ impl Plan {
         Ok(())
     }
 
-    /// A login of a user whom no step creates is a slip of the pen, unless the step says that it expects a refusal.
+    /// Checks that every user who logs in is created by some step. Any other login is assumed to be a typo, unless its
+    /// step sets `expect`.
     fn check_users(&self) -> Checked {
         let created: BTreeSet<&str> = self
             .steps()

@@ -1,13 +1,14 @@
-//! What a plan says about compactions that nobody asks for.
+//! Validates a plan's automatic compaction.
 
 use super::value::{Checked, wrong};
 use crate::plan::Plan;
 use gatehouse_judge::record::Retention;
 
-/// Times that can be kept, milliseconds: members look ten times in one, and a run lasts an hour at most.
+/// Allowed retention times, in milliseconds. Members check ten times per retention period, and a run lasts at most an
+/// hour.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
-/// Most revisions that can be kept: as many as a history can name.
+/// Maximum number of retained revisions, which is the highest revision that a history can hold.
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {

@@ -1,14 +1,14 @@
-//! Checks what a plan says about signed tokens and certificates.
+//! Validates a plan's JWT settings and client certificates.
 
 use super::value::{Checked, wrong};
 use crate::plan::signed_tokens::METHODS;
 use crate::plan::{Plan, Step};
 use gatehouse_judge::record::Op;
 
-/// Longest life of a signed token, seconds: ten days, more than any clock can be off.
+/// Maximum JWT lifetime, in seconds: ten days, which exceeds any possible clock error.
 const TTL_S_MAX: u64 = 864_000;
 
-/// Names for which there are certificates.
+/// The CNs for which the simulator has client certificates.
 const CERTIFICATES: [&str; 4] = ["root", "alice", "bob", "nobody"];
 
 impl Plan {
@@ -34,7 +34,7 @@ impl Plan {
         members.try_for_each(|member| self.check_member(&field("verify_only"), *member))
     }
 
-    /// The build has certificates for a few names.
+    /// Checks each client's `certificate`. Only a few CNs have a built-in certificate.
     pub(super) fn check_certificates(&self) -> Checked {
         for client in &self.clients {
             let Some(name) = &client.certificate else {
@@ -58,7 +58,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Whoever signs a token must have been told the auth revision, and there must be somebody who takes it.
+    /// Checks a step's `issue`. The step must read the auth revision, and the cluster must accept JWTs.
     pub(super) fn check_issue(&self, field: &str, step: &Step) -> Checked {
         let Some(issue) = &step.when.issue else {
             return Ok(());

@@ -1,9 +1,9 @@
-//! When members truncate their logs, and in how large parts they send their state instead.
+//! Validates a plan's log truncation threshold and snapshot part size.
 
 use super::value::{Checked, wrong};
 use crate::plan::Plan;
 
-/// Largest `cluster.snapshot_part_bytes`: what a member takes in one call is limited.
+/// Maximum of `cluster.snapshot_part_bytes`. A part must fit in one request to a member.
 const PART_BYTES_MAX: usize = 1 << 20;
 
 impl Plan {

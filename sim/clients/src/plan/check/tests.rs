@@ -1,4 +1,5 @@
-//! One row for each refusal: what is added to a plan that is otherwise right, and the message.
+//! Tests of plan validation. Each table row is an edit to a valid plan, with the error message that the edit must
+//! cause.
 
 use super::super::Plan;
 
@@ -32,7 +33,8 @@ fn a_sound_plan_passes_and_survives_being_written() {
     );
 }
 
-/// Replaces the first text by the second and expects the message.
+/// For each row `(from, to, message)`, replaces `from` with `to` in the base plan and asserts that validation fails
+/// with `message`.
 fn check(rows: &[(&str, &str, &str)]) {
     for (from, to, message) in rows {
         assert!(BASE.contains(from), "{from}");
@@ -228,7 +230,7 @@ fn steps_that_nobody_could_run_are_refused() {
     ]);
 }
 
-/// A transaction that holds `inner`, as a field of a step.
+/// Returns the TOML fields of a transaction step whose success branch is `inner`.
 fn txn_of(inner: &str) -> String {
     format!("do = \"txn\", success = [{{ {inner} }}]")
 }

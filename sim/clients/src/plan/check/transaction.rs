@@ -1,20 +1,25 @@
-//! Refuses transactions that nest too deep, hold too much, or hold what is no data call; reads at negative revisions,
-//! which mean the newest or, in a transaction, one that is gone; leases without an id, which the server would choose; and
-//! watches of nothing.
+//! Validates the operations of steps. Rejects:
+//!
+//! - transactions that nest too deeply, are too large, or contain anything but key-value calls;
+//! - reads at negative revisions, which mean the newest revision or, in a transaction, a compacted one;
+//! - lease ID 0, for which the server would choose the ID;
+//! - watches on empty ranges.
 
 use super::value::{Checked, wrong};
 use gatehouse_judge::Span;
 use gatehouse_judge::record::Op;
 
-/// Most operations in one branch of a transaction, and most comparisons: the server's own default.
+/// Maximum number of comparisons in a transaction, and of operations in each branch. Equals the server's default.
 const TXN_OPS_MAX: usize = 128;
-/// Deepest nesting of transactions, the outermost counted: far beyond use, and far below what a message may nest.
+/// Maximum nesting depth of transactions, counting the outermost. It is far above practical use, and far below the
+/// nesting limit of a message.
 const TXN_DEPTH_MAX: usize = 8;
 
-/// Longest time for which a client listens to a watch, milliseconds: a run takes no longer.
+/// Maximum duration of a watch, in milliseconds. No run lasts longer.
 const WATCH_MS_MAX: u64 = 3_600_000;
 
-/// Checks `op` if it is a transaction, a read, a grant of a lease or a watch. `depth` counts the transactions around it, itself included.
+/// Checks `op` if it is a transaction, a read, a watch or a call that needs a lease ID. `depth` is the nesting depth of
+/// `op`, starting at 1.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0

@@ -1,19 +1,19 @@
-//! Checks of single values, and how a refusal is told.
+//! Validation of single values, and the error type of plan validation.
 
 use crate::plan::Span;
 
-/// Longest time that a plan can name, and longest run, milliseconds of virtual time.
+/// Maximum of any time in a plan, including the length of a run, in milliseconds of virtual time.
 const TIME_MS_MAX: u64 = 3_600_000;
-/// Longest name of anything, bytes.
+/// Maximum length of a name or label, in bytes.
 const NAME_BYTES_MAX: usize = 100;
 
-/// What is wrong, and where.
+/// A validation error: the invalid field of a plan, and the problem with it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub struct PlanError {
-    /// The field, e.g. `client "alice", step 3, wait_for`.
+    /// Path of the invalid field, such as `client "alice", step 3, wait_for`.
     pub field: String,
-    /// What is wrong and what would be right.
+    /// Description of the problem and of the allowed values.
     pub problem: String,
 }
 

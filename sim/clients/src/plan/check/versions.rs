@@ -1,14 +1,14 @@
-//! Checks what a plan says about the members' versions.
+//! Validates the server versions that a plan gives its members.
 
 use super::value::{Checked, wrong};
 use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
-/// Those that simulated members can have.
+/// The server versions that simulated members can run.
 const KNOWN: [Version; 4] = [Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4];
 
 impl Plan {
-    /// Every member's own version at the beginning.
+    /// Checks `cluster.versions`, the initial version of each member.
     pub(super) fn check_versions(&self) -> Checked {
         let versions = &self.cluster.versions;
         let field = "cluster.versions";
@@ -22,7 +22,7 @@ impl Plan {
     }
 }
 
-/// The version with which a member starts again; other faults pass.
+/// Checks the version of a `restart` fault. Accepts all other kinds of faults.
 pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
     match kind {
         FaultKind::Restart {

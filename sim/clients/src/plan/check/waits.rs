@@ -1,11 +1,11 @@
-//! Refuses plans whose steps wait for each other.
+//! Rejects plans whose steps deadlock by waiting for each other's labels.
 
 use super::value::{Checked, wrong};
 use crate::plan::{Client, Plan, Step};
 use std::collections::BTreeSet;
 
 impl Plan {
-    /// Plays the clients without their calls: if at some point nobody can go on, steps wait for each other.
+    /// Checks for a deadlock by stepping through the clients without making their calls.
     pub(super) fn check_waits(&self) -> Checked {
         let mut done: BTreeSet<&str> = self
             .setup
@@ -27,8 +27,8 @@ impl Plan {
     }
 }
 
-/// Takes steps off the clients for as long as one of them can go on; names the first field that cannot come true, and the
-/// label that it waits for.
+/// Consumes steps for as long as any client can proceed. On a deadlock, returns the first blocked field and the label
+/// that it waits for.
 fn advance<'p>(
     clients: &mut Vec<(&'p Client, &'p [Step])>,
     done: &mut BTreeSet<&'p str>,

@@ -1,4 +1,4 @@
-//! What a client was told, against what the model says it should have been told.
+//! Compares the response that a client received with the one that the model expects.
 
 use super::names;
 use crate::checker::evidence::describe::Mistake;
@@ -10,7 +10,7 @@ use crate::record::{Op, Outcome, Reply};
 use crate::sameness::is_same;
 use crate::words;
 
-/// Compares a call's answer. A lost answer may be anything.
+/// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.
 pub(crate) fn compare(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -76,7 +76,7 @@ pub(crate) fn compare(
     })
 }
 
-/// Whether an answer lists a role that its user lost because one of the two names was deleted.
+/// Whether a UserGet response lists a role that the user lost when the user or the role was deleted.
 fn shows_lost_role(pass: &Pass<'_>, op: &Op, told: &Reply, index: u64) -> bool {
     let Op::UserGet { user } = op else {
         return false;
@@ -86,7 +86,7 @@ fn shows_lost_role(pass: &Pass<'_>, op: &Op, told: &Reply, index: u64) -> bool {
     surplus.any(|role| names::lost(pass, user, role, index).is_some())
 }
 
-/// Whether an answer is the one that the model gives, or the same refusal. A lost answer is anything.
+/// Whether the call's response or error equals `expected`. An unknown outcome matches anything.
 pub(crate) fn fits(call: &Call<'_>, expected: &Result<Reply, Refusal>) -> bool {
     match (call.answer().map(|(_, outcome)| outcome), expected) {
         (Some(Outcome::Ok(told)), Ok(right)) => is_same(call.op, told, right),

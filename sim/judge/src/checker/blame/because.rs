@@ -1,4 +1,5 @@
-//! The second half of a sentence: what was wrong with a right or a token, and which calls had given or taken it.
+//! Builds the second half of a violation message: why a permission or token was or was not valid, and which calls
+//! granted or revoked it.
 
 use crate::checker::evidence::{Call, describe};
 use crate::checker::pass::{Change, Pass};
@@ -6,13 +7,13 @@ use crate::model::Ending;
 use crate::record::Op;
 use crate::words;
 
-/// Grants that a sentence shows of a user; more would hide the point.
+/// Maximum number of a user's grants in a message, to keep it readable.
 const GRANTS_SHOWN: usize = 4;
 
-/// The words, with the calls that they name.
+/// Text that explains a violation, and the numbers of the calls that it mentions.
 pub(crate) type Because = (String, Vec<u64>);
 
-/// Why a token is not good at `index`.
+/// Explains why the call's token is invalid at `index`.
 pub(crate) fn dead_token(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Because {
     let Some(login) = call.token else {
         return ("no token was presented".to_owned(), Vec::new());
@@ -49,7 +50,7 @@ pub(crate) fn dead_token(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Becaus
     }
 }
 
-/// Why a signed token is not good at `index`.
+/// Explains why a JWT is invalid at `index`.
 fn dead_claim(pass: &Pass<'_>, login: u64, index: u64) -> Because {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
@@ -80,7 +81,7 @@ fn dead_claim(pass: &Pass<'_>, login: u64, index: u64) -> Because {
     }
 }
 
-/// How a token has ended that its user's epoch did not end, and the call that ended it.
+/// Describes the expiry or eviction of a token, with the login that evicted it. Returns `None` if neither happened.
 fn ended_by_age(pass: &Pass<'_>, login: u64) -> Option<(String, Option<u64>)> {
     let token = pass.model.token(login)?;
     let end = token.end?;
@@ -102,7 +103,7 @@ fn ended_by_age(pass: &Pass<'_>, login: u64) -> Option<(String, Option<u64>)> {
     }
 }
 
-/// A deletion took the right, and a name that came back should not have brought it.
+/// Explains that a deletion removed the user's role, and that recreating the name does not restore it.
 pub(crate) fn lost_with_name(
     pass: &Pass<'_>,
     user: &str,
@@ -120,7 +121,7 @@ pub(crate) fn lost_with_name(
     (text, calls.map(|change| change.call).collect())
 }
 
-/// Nobody had given the right, or `taken` took it.
+/// Explains that `user` has no permission, because it was never granted or because the given change revoked it.
 pub(crate) fn no_right(pass: &Pass<'_>, user: &str, taken: Option<Change>) -> Because {
     let who = if user.is_empty() {
         "an anonymous caller"
@@ -138,7 +139,7 @@ pub(crate) fn no_right(pass: &Pass<'_>, user: &str, taken: Option<Change>) -> Be
     }
 }
 
-/// `given` gave the right, or it needed none.
+/// Explains that `user` has permission, because the given change granted it or because the call needs none.
 pub(crate) fn a_right(pass: &Pass<'_>, user: &str, given: Option<Change>) -> Because {
     match given {
         Some(given) => {
@@ -152,7 +153,7 @@ pub(crate) fn a_right(pass: &Pass<'_>, user: &str, given: Option<Change>) -> Bec
     }
 }
 
-/// Why a call is not too old to be decided.
+/// Explains why the call should not have been refused for a stale auth revision.
 pub(crate) fn not_old(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Because {
     let claims = &pass.evidence.run.signed;
     let Some(signed) = call.token.and_then(|login| claims.get(&login)) else {
@@ -166,7 +167,8 @@ pub(crate) fn not_old(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Because {
     (text, vec![login])
 }
 
-/// What came between a token's look-up and its call's entry: nothing that is a reason to refuse the call.
+/// Explains that no auth change justifies a stale-revision error without a JWT, and names the last change up to
+/// `index`.
 fn a_strangers_change(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Because {
     let user = pass.evidence.run.user_of(call);
     let before = pass
@@ -185,7 +187,7 @@ fn a_strangers_change(pass: &Pass<'_>, call: &Call<'_>, index: u64) -> Because {
     (text, vec![last.call])
 }
 
-/// What a user may do, as far as a sentence has room for it.
+/// Lists the user's grants for a message, up to `GRANTS_SHOWN` of them.
 pub(crate) fn grants_in_words(pass: &Pass<'_>, user: &str) -> String {
     let grants = pass.model.accounts().grants_of(user);
     let more = grants.len() > GRANTS_SHOWN;

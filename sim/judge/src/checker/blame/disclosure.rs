@@ -1,4 +1,4 @@
-//! What a local read gave away besides being wrong.
+//! Detects data that a wrong serializable read disclosed.
 
 use crate::checker::evidence::Call;
 use crate::checker::findings::Accusation;
@@ -6,8 +6,8 @@ use crate::checker::pass::Pass;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
-/// Adds to what is held against a local read what it gave away: data that was written when its caller had no
-/// access any more.
+/// Extends the violation of a serializable read if the read returned data that was written after its caller had lost
+/// access.
 pub(crate) fn add(pass: &Pass<'_>, call: &Call<'_>, accusation: Accusation) -> Accusation {
     let Some((_, Outcome::Ok(reply))) = call.answer() else {
         return accusation;
@@ -40,7 +40,7 @@ pub(crate) fn add(pass: &Pass<'_>, call: &Call<'_>, accusation: Accusation) -> A
     }
 }
 
-/// Revision of the newest value in an answer; 0 for none.
+/// Returns the highest modification revision in a response, or 0 if it has no values.
 fn newest_revision(reply: &Reply) -> i64 {
     let own = reply.kvs.iter().map(|pair| pair.mod_revision);
     let inner = reply.responses.iter().map(newest_revision);

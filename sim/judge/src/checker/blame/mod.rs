@@ -1,5 +1,7 @@
-//! Which property a wrong decision breaks. [`because`] tells what had given or taken the right or the token, [`needs`] knows
-//! the arithmetic of ranges (P14), [`names`] the names that were used again (P15), [`answers`] what clients were told.
+//! Determines which property a wrong decision violates.
+//!
+//! [`because`] describes the change that granted or revoked a permission or token, [`needs`] detects errors at range
+//! boundaries (P14), [`names`] detects reused names (P15), and [`answers`] compares responses.
 
 pub(crate) mod answers;
 mod because;
@@ -15,18 +17,18 @@ use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use because::Because;
 
-/// A decision of the cluster next to the right one.
+/// The decision that the cluster reported for a call, and the one that the model expects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Verdicted {
-    /// The entry's index, or that of the view.
+    /// Index of the call's log entry, or of the view that served it.
     pub(crate) index: u64,
-    /// Whether it was decided in a view instead of at an entry.
+    /// Whether the call was decided in a view and not at a log entry.
     pub(crate) from_view: bool,
     pub(crate) expected: Result<(), Refusal>,
     pub(crate) reported: Result<(), Refusal>,
 }
 
-/// Names what is wrong with a decision, which the event at `shown` shows.
+/// Builds the violation for a wrong decision. `shown` is the event that reveals it.
 pub(crate) fn decision(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -82,8 +84,10 @@ pub(crate) fn decision(
     }
 }
 
-/// Names what is wrong with a read that stands before a call that it should have seen. `here` is the right decision where it
-/// should have stood at least, if the pass has come that far.
+/// Builds the violation for a read that was ordered before a call that it should have seen.
+///
+/// `here` is the expected decision at the lowest index that the read should have seen, or `None` if the replay did not
+/// reach that index.
 pub(crate) fn late(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -126,7 +130,7 @@ pub(crate) fn late(
     })
 }
 
-/// A call was allowed that its caller has no right to.
+/// Returns the property and the reason for a call that was allowed without permission.
 fn wrongly_allowed(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -144,7 +148,7 @@ fn wrongly_allowed(
         return ("P15", because);
     }
     let taken = pass.turn(call, index);
-    // Switching auth on takes from a user only what was never granted.
+    // If enabling auth removed a user's access, the user never had a grant for it.
     let was_granted = taken.is_some_and(|taken| {
         let op = pass.evidence.run.call(taken.call).op;
         user.is_empty() || !matches!(op, Op::AuthEnable {})
@@ -169,7 +173,7 @@ fn wrongly_allowed(
     (property, because::no_right(pass, user, taken))
 }
 
-/// A call was refused that its caller has the right to.
+/// Returns the property and the reason for a call that was denied although the caller had permission.
 fn wrongly_refused(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -180,7 +184,7 @@ fn wrongly_refused(
     let user = pass.evidence.run.user_of(call);
     let given = pass.turn(call, index);
     let visible = given.is_some_and(|given| given.index <= low);
-    // A member that had not applied the grant yet need not have reckoned wrongly.
+    // If the member had not applied the grant yet, the cause may be lag and not a range error.
     let was_known = given.is_none_or(|given| had_applied(pass, call, given.index));
     if refusal == Refusal::PermissionDenied
         && was_known
@@ -200,7 +204,7 @@ fn wrongly_refused(
     (property, because::a_right(pass, user, given))
 }
 
-/// A decision for or against what was asked, not for or against who asked.
+/// Returns the property and the reason for a wrong decision that concerns the request and not the caller's access.
 fn wrong_otherwise(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -222,7 +226,7 @@ fn wrong_otherwise(
             because::lost_with_name(pass, user, loss.deleted, loss.again),
         );
     }
-    // Two refusals that differ are about the order of the checks, not about root.
+    // Two different errors indicate a wrong order of checks, not a failure to protect root.
     let protects = match (expected, reported) {
         (Ok(()), Err(refusal)) | (Err(refusal), Ok(())) => matches!(
             refusal,
@@ -253,7 +257,8 @@ fn words(decision: Result<(), Refusal>) -> String {
     }
 }
 
-/// Whether the call is about users, roles, the flag or the cluster; to log in and to ask for the flag anybody may.
+/// Whether the call administers users, roles, the auth setting or the cluster. Login and AuthStatus are open to every
+/// caller.
 fn is_admin(op: &Op) -> bool {
     !matches!(
         op,
@@ -282,7 +287,7 @@ fn is_admin(op: &Op) -> bool {
     )
 }
 
-/// Whether the call would leave nobody who can administer, or switch auth on for nobody.
+/// Whether the call is subject to the rule that user root exists and has role root while auth is enabled.
 fn keeps_root(op: &Op) -> bool {
     match op {
         Op::UserDelete { user } => user == "root",

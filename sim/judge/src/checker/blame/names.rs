@@ -1,5 +1,7 @@
-//! Names that were used again (P15): a role or a user that is deleted and created anew starts with nothing. These are
-//! the rights that a cluster would see that forgot to take away what the deletion takes.
+//! Detects violations that involve reused names (P15).
+//!
+//! A user or role that is deleted and recreated must start with nothing. This module computes the permissions that a
+//! buggy cluster would see if deletions did not remove role assignments.
 
 use crate::checker::pass::{Change, Pass};
 use crate::model::Accounts;
@@ -7,18 +9,18 @@ use crate::record::Op;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A role that a user lost because one of the two was deleted.
+/// A role assignment that was removed because its user or its role was deleted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Loss {
     pub(crate) deleted: Change,
-    /// The creation that brought the deleted name back, if it has come.
+    /// The change that recreated the deleted user or role, if any.
     pub(crate) again: Option<Change>,
 }
 
-/// Roles lost by deletion, by user and role.
+/// Role assignments removed by deletions, by user and role.
 type Losses = BTreeMap<(Text, Text), Loss>;
 
-/// What gives `user` the right to `op` at `index` if names bring their old rights with them; none if nothing does.
+/// Returns a lost role of `user` if `op` would be allowed at `index` when recreated names inherited their old roles.
 pub(crate) fn reused(pass: &Pass<'_>, user: &str, op: &Op, index: u64) -> Option<Loss> {
     let (accounts, losses) = forgetful(pass, index);
     if losses.is_empty() || !accounts.may(user, op) {
@@ -29,13 +31,14 @@ pub(crate) fn reused(pass: &Pass<'_>, user: &str, op: &Op, index: u64) -> Option
     back.map(|(_, loss)| loss).next_back()
 }
 
-/// How `user` lost `role`, if a deletion took it and nothing gave it back up to `index`.
+/// Returns the deletion that took `role` from `user`, unless the role was granted or revoked again up to `index`.
 pub(crate) fn lost(pass: &Pass<'_>, user: &str, role: &str, index: u64) -> Option<Loss> {
     let (_, losses) = forgetful(pass, index);
     losses.get(&(user.into(), role.into())).copied()
 }
 
-/// The accounts at `index` of a cluster in which a deleted name keeps its roles, or its holders, until it is back.
+/// Returns the accounts at `index` of a buggy cluster in which a recreated user or role inherits its old role
+/// assignments.
 fn forgetful(pass: &Pass<'_>, index: u64) -> (Accounts, Losses) {
     let mut accounts = Accounts::default();
     let mut losses = Losses::new();
@@ -62,7 +65,7 @@ fn forgetful(pass: &Pass<'_>, index: u64) -> (Accounts, Losses) {
     (accounts, losses)
 }
 
-/// Who loses which role when `op` is done.
+/// Returns the `(user, role)` assignments that `op` removes by deleting a user or a role.
 fn taken(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
     match op {
         Op::UserDelete { user } => {
@@ -77,7 +80,7 @@ fn taken(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
     }
 }
 
-/// Gives back what a deletion took, as far as both names exist again.
+/// Restores the lost assignments of the user or role that `op` recreates, if both the user and the role exist.
 fn give_back(accounts: &mut Accounts, losses: &mut Losses, again: Change, op: &Op) {
     for ((user, role), loss) in losses {
         let is_named = matches!(op, Op::UserAdd { user: name, .. } if name == user)

@@ -1,19 +1,19 @@
-//! The rights that a data call needs, one by one: which of them its caller lacks says what a wrong decision gave away,
-//! and whether the arithmetic of ranges went wrong (P14).
+//! Lists the range permissions that a key-value call requires. The missing ones show whether a wrong decision disclosed
+//! data, and whether it was an error at a range boundary (P14).
 
 use crate::model::{Accounts, Span};
 use crate::record::{GrantKind, Op};
 
-/// One right that a call needs.
+/// Read or write access to one key range that a call requires.
 #[derive(Clone, Debug)]
 pub(crate) struct Need {
     pub(crate) span: Span,
     pub(crate) to_write: bool,
-    /// Whether a transaction within a transaction needs it.
+    /// Whether the access is required by a nested transaction.
     pub(crate) is_nested: bool,
 }
 
-/// Every right that the call needs; none for a call that touches no keys.
+/// Returns every access that `op` requires. The list is empty if `op` touches no keys.
 pub(crate) fn of(op: &Op) -> Vec<Need> {
     let mut needs = Vec::new();
     collect(op, 0, &mut needs);
@@ -71,14 +71,16 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<Need>) {
     }
 }
 
-/// The needs of the call that `user` has no right to.
+/// Returns the accesses that `op` requires and `user` is not permitted.
 pub(crate) fn lacking(accounts: &Accounts, user: &str, op: &Op) -> Vec<Need> {
     let lacks = |need: &Need| !accounts.allows(user, need.to_write, &need.span);
     of(op).into_iter().filter(lacks).collect()
 }
 
-/// Whether everything that `user` lacks lies at an edge of what the user holds: it overlaps or touches a granted range,
-/// so that wrong arithmetic of ranges would allow it. What a nested transaction lacks says more about nesting.
+/// Whether every missing access overlaps or adjoins a range granted to `user`, so that a range boundary error would
+/// explain allowing the call.
+///
+/// An access in a nested transaction does not count, because it points to a bug in the handling of nesting.
 pub(crate) fn lacks_at_an_edge(accounts: &Accounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
     let at_an_edge = |need: &Need| {
@@ -88,20 +90,20 @@ pub(crate) fn lacks_at_an_edge(accounts: &Accounts, user: &str, op: &Op) -> bool
     !lacking.is_empty() && lacking.iter().all(at_an_edge)
 }
 
-/// Whether something that the call needs is covered only by arithmetic of ranges: by several grants together, by one
-/// without an end, or by one that touches a neighbour and may be merged with it.
+/// Whether some required access is covered only through range arithmetic: by several grants together, by an unbounded
+/// grant, or by a grant that adjoins another and may be merged with it.
 pub(crate) fn is_covered_at_an_edge(accounts: &Accounts, user: &str, op: &Op) -> bool {
     of(op).iter().any(|need| {
         let held = held(accounts, user, need.to_write);
         let is_plain = |span: &Span| {
             let neighbours = held.iter().filter(|other| other.touches(span)).count();
-            span.covers(&need.span) && !span.is_open() && neighbours == 1 // Itself.
+            span.covers(&need.span) && !span.is_open() && neighbours == 1 // A span always touches itself.
         };
         !held.iter().any(is_plain)
     })
 }
 
-/// The ranges that `user` may read, or write, grant by grant.
+/// Returns the range of each grant that lets `user` write (if `to_write`) or read.
 fn held(accounts: &Accounts, user: &str, to_write: bool) -> Vec<Span> {
     let unwanted = if to_write {
         GrantKind::Read

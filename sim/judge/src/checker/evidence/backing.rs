@@ -1,4 +1,4 @@
-//! Whether an answer has anything behind it: an entry, or a view. What was done needs one of them, and no call needs many.
+//! Checks that every successful call has a log entry or a view, and that no call is retried endlessly.
 
 use super::describe;
 use super::log::Log;
@@ -6,11 +6,11 @@ use super::run::{Call, Run};
 use crate::checker::findings::Findings;
 use crate::record::Op;
 
-/// How often a member may decide one call in a view. Once is enough; only a login starts over, and gives up after as many
-/// rounds. A refusal that is not final within them is sought for ever.
+/// Maximum number of times that a member may decide one call in a view. Once is enough except for a login, which
+/// retries and gives up after this many rounds. More decisions indicate an endless retry loop.
 const DECISIONS_MAX: u64 = 8;
 
-/// Checks every call that the client was told is done, and that none was decided without end.
+/// Checks that each successful call has a log entry or a view, and that no call exceeds `DECISIONS_MAX`.
 pub(crate) fn check(run: &Run<'_>, log: &Log<'_>, findings: &mut Findings) {
     for call in run.calls.values() {
         if call.decisions > DECISIONS_MAX {
@@ -42,11 +42,11 @@ fn check_call(call: &Call<'_>, log: &Log<'_>, findings: &mut Findings) {
             );
             findings.violation(end.event, "LIN", &sentence, calls);
         }
-        Some(_) => {} // The replay compares what it says.
+        Some(_) => {} // The replay checks the response.
         None if call.is_read() && call.served.is_some() => {}
-        // A health check shows no state.
+        // A health check reveals no state.
         None if matches!(call.op, Op::Health { .. }) => {}
-        // What a member did for it are calls of their own.
+        // The member's steps for a lock or an election are recorded as separate calls.
         None if call.op.place().is_some() => {}
         None if call.proposed => {
             let sentence = format!(

@@ -1,5 +1,5 @@
-//! Real time: which part of the log each call may have seen, and whether every call's place in the log fits the order in
-//! which calls were sent and answered. One pass over the events.
+//! Real-time bounds. One scan of the events computes the log indices that each call may have seen, and checks that the
+//! calls' log positions agree with the order in which they were sent and returned.
 
 use super::describe;
 use super::log::Log;
@@ -9,63 +9,63 @@ use crate::numbered::Numbered;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
-/// The part of the log that a call may have seen.
+/// Bounds on the log indices whose state a call may have seen.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Window {
-    /// Greatest index at which a call stands that had been answered before this one was sent. States before it are too
-    /// old for a call that must be linearizable.
+    /// Highest log position of any call that returned before this call was sent. A linearizable call must not use an
+    /// earlier state.
     pub(crate) low: u64,
-    /// What the call's own member had applied when it was sent, if that is less: a look-up without a barrier may be
-    /// as old as that.
+    /// The lower of `low` and the member's applied index when the call was sent. A read without ReadIndex may be this
+    /// stale.
     pub(crate) local_low: u64,
-    /// Lowest index that the call's member may answer from: the greatest one that it had answered from before the call was sent,
-    /// restarts included, and at least what the cluster had acknowledged when the member first started.
+    /// Lowest index that the call's member may serve: the highest one that it had served before the call was sent, even
+    /// across restarts. It is at least the index that the cluster had acknowledged when the member first started.
     pub(crate) floor: u64,
-    /// Greatest index that any member had applied when the call was answered.
+    /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,
 }
 
-/// A call that stands before one that was answered before it was sent.
+/// A read that was ordered before a call which had returned before the read was sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Late {
-    /// The call that it should have seen.
+    /// Number of the call that the read should have seen.
     pub(crate) unseen: u64,
-    /// The index from whose view it was answered.
+    /// Index of the view that served the read.
     pub(crate) index: u64,
 }
 
-/// Every call's window.
+/// The index window of every call, and the reads that fall below theirs.
 #[derive(Debug, Default)]
 pub(crate) struct Bounds {
     windows: Numbered<Window>,
-    /// Reads from a view that is too old; the replay names the property.
+    /// Linearizable reads from an outdated view, by call. The replay determines which property each violates.
     pub(crate) late_reads: BTreeMap<u64, Late>,
 }
 
-/// A place in the order of effects: an entry at `index`, or a look at the state just after it.
+/// A call's position in the linearization order: the entry at `index`, or a read of the state just after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
     pub(crate) index: u64,
     after: bool,
 }
 
-/// What has happened so far.
+/// Running maxima while the events are scanned for real-time bounds.
 #[derive(Default)]
 struct Progress {
-    /// The furthest place of a call that has been answered, and the call.
+    /// Highest log position of any call that has returned, and that call's number.
     answered: Option<(Place, u64)>,
-    /// Greatest index that anyone has applied.
+    /// Highest index that any member has applied.
     applied: u64,
-    /// The same for each member.
+    /// Applied index of each member.
     applied_by: BTreeMap<u64, u64>,
-    /// By member: the greatest index that it has answered from.
+    /// Highest index that each member has served.
     served_by: BTreeMap<u64, u64>,
-    /// By member: the greatest index that the cluster had acknowledged when the member first started.
+    /// Highest index that the cluster had acknowledged when each member first started.
     joined_at: BTreeMap<u64, u64>,
 }
 
 impl Bounds {
-    /// Passes over the events.
+    /// Computes every call's window, and reports entries that contradict real-time order.
     pub(crate) fn sweep(
         history: &History,
         run: &Run<'_>,
@@ -109,7 +109,7 @@ impl Bounds {
         bounds
     }
 
-    /// The window of a call.
+    /// Returns the index window of a call.
     pub(crate) fn window(&self, call: u64) -> Window {
         self.windows.get(&call).copied().unwrap_or_default()
     }
@@ -154,7 +154,7 @@ impl Bounds {
 }
 
 impl Progress {
-    /// Greatest index at which an answered call stands.
+    /// Returns the highest log index of any call that has returned.
     fn acknowledged(&self) -> u64 {
         self.answered.map_or(0, |(place, _)| place.index)
     }
@@ -166,14 +166,15 @@ impl Progress {
         let last = self.served_by.entry(call.member).or_default();
         *last = revealed_index(call, log).max(*last);
         let place = place(call, log).map(|place| (place, call.number));
-        // Of equal places the first call is the better witness.
+        // For equal positions, keep the call that returned first. It makes the clearer counterexample.
         if place.map(|(place, _)| place) > self.answered.map(|(place, _)| place) {
             self.answered = place;
         }
     }
 }
 
-/// Greatest index whose state an answered call has shown to its client: that of its view, its entry, or its last watch event.
+/// Returns the highest index whose state a response revealed: that of the call's view, its log entry or its last watch
+/// event.
 fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
     let last_event = match call.answer() {
@@ -193,7 +194,7 @@ fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
         .unwrap_or(0)
 }
 
-/// Where a call stands, if the order of effects binds it.
+/// Returns the call's log position, or `None` if it has none or need not be linearizable.
 pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
     if let Some(entry) = log.decisive(call.number) {
         let is_login = matches!(call.op, Op::Login { .. });
@@ -207,7 +208,7 @@ pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
     let index = served.index;
     let is_local = match call.op {
         Op::Login { .. } => true,
-        // With authentication on, a member needs a quorum to hand out a backup.
+        // With auth enabled, a member needs a quorum to serve a backup.
         Op::Snapshot {} => !log
             .entry(index)
             .is_some_and(|entry| entry.applied.auth_enabled),

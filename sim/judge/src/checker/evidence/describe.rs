@@ -1,10 +1,10 @@
-//! Words for calls and their times, as the verdict's sentence uses them.
+//! Formats calls and times for violation messages.
 
 use super::run::{Call, Moment, Run};
 use crate::record::{Op, Outcome};
 use crate::words;
 
-/// What a member did wrong with a call.
+/// The way in which a member mishandled a call. It selects the headline of the violation message.
 #[derive(Clone, Copy)]
 pub(crate) enum Mistake {
     Allowed,
@@ -15,7 +15,7 @@ pub(crate) enum Mistake {
     Answer,
 }
 
-/// `n3 rejected alice's valid token`: the mistake without indexes and numbers, with which a verdict begins.
+/// Formats the headline of a violation, without indices or call numbers: `n3 rejected alice's valid token`.
 fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
     let user = match call.op {
         Op::Login { user, .. } => user,
@@ -39,12 +39,12 @@ fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
     }
 }
 
-/// The mistake, and then the call that the rest of the sentence is about.
+/// Formats the start of a violation message: the headline, a colon and the affected call.
 pub(crate) fn wronged(run: &Run<'_>, wronged: &Call<'_>, how: Mistake) -> String {
     format!("{}: {}", mistake(run, wronged, how), call(wronged))
 }
 
-/// `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+/// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(crate) fn call(call: &Call<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",
@@ -56,7 +56,7 @@ pub(crate) fn call(call: &Call<'_>) -> String {
     )
 }
 
-/// `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
+/// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
 pub(crate) fn call_with_end(ended: &Call<'_>) -> String {
     let end = match ended.returned {
         Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
@@ -68,7 +68,7 @@ pub(crate) fn call_with_end(ended: &Call<'_>) -> String {
     format!("{}{end})", text.trim_end_matches(')'))
 }
 
-/// `6.120 s`.
+/// Formats the time of an event: `6.120 s`.
 pub(crate) fn time(moment: Moment) -> String {
     words::seconds(moment.at_us)
 }

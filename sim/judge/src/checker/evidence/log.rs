@@ -1,5 +1,7 @@
-//! The agreed log, joined from what each member says that it applied. Where members disagree (P9), or apply an entry
-//! twice or not at all (P11), it ends, because nothing behind that point is known.
+//! Merges the entries that the members reported as applied into one agreed log.
+//!
+//! The agreed log ends at the first missing entry and where members disagree (P9), because later states are unknown. An
+//! entry that a member skips or applies twice violates P11.
 
 use super::describe;
 use super::run::{Moment, Run};
@@ -9,9 +11,10 @@ use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
-/// Entries that no call asks for: reports of tokens' use, and the end of those that nobody uses; the end of leases that
-/// nobody renews, and what is left of others; what a member says of itself when it has joined; the end of what is older than
-/// the cluster is to remember; which version all members understand. What is asked over v2 concerns nothing of v3, and is judged by itself.
+/// Kinds of entries that the cluster proposes without a v3 call: token refreshes and expiries, lease expiries and
+/// checkpoints, a joined member's attributes, automatic compactions and the cluster version.
+///
+/// v2 requests are listed too, because they do not affect the v3 state and are checked separately.
 pub(crate) const OWN_KINDS: [&str; 8] = [
     "token-refresh",
     "token-expire",
@@ -26,37 +29,37 @@ pub(crate) const OWN_KINDS: [&str; 8] = [
 /// One entry of the agreed log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry<'h> {
-    /// As the first member said it.
+    /// Record of the first member that applied the entry.
     pub(crate) applied: &'h Applied,
-    /// When that was.
+    /// Event at which the entry was first applied.
     pub(crate) seen: Moment,
-    /// The call that it is for; `None` for raft's own and the cluster's own.
+    /// The call that proposed the entry, or `None` for raft's entries and the cluster's internal ones.
     pub(crate) call: Option<u64>,
 }
 
 impl Entry<'_> {
-    /// Whether it was accepted, so that it has taken effect.
+    /// Whether the entry was accepted and took effect.
     pub(crate) fn is_ok(&self) -> bool {
         self.applied.decision == "ok"
     }
 }
 
-/// The agreed log.
+/// The raft log as reconstructed from the records of all members.
 #[derive(Debug, Default)]
 pub(crate) struct Log<'h> {
     entries: Numbered<Entry<'h>>,
-    /// Index before the first entry: that of the empty state.
+    /// Index of the initial, empty state. The first entry follows it.
     pub(crate) base: u64,
-    /// Last index up to which the log is whole and agreed.
+    /// Last index up to which the log has no gaps and all members agree.
     pub(crate) end: u64,
     /// Index of each call's first entry.
     by_call: Numbered<u64>,
-    /// Indices of all entries of the few calls that have more than one.
+    /// Indices of all entries of each call that has more than one.
     repeated: BTreeMap<u64, Vec<u64>>,
 }
 
 impl<'h> Log<'h> {
-    /// Joins the members' records.
+    /// Merges the members' records, and reports disagreements, gaps and duplicates.
     pub(crate) fn agree(history: &'h History, run: &Run<'h>, findings: &mut Findings) -> Log<'h> {
         let mut log = Log {
             end: u64::MAX,
@@ -88,18 +91,18 @@ impl<'h> Log<'h> {
         log
     }
 
-    /// The entry at an index, whether agreed or not.
+    /// Returns the entry at `index`, even if it lies beyond the agreed part.
     pub(crate) fn entry(&self, index: u64) -> Option<&Entry<'h>> {
         self.entries.get(&index)
     }
 
-    /// Every entry in order, whether agreed or not.
+    /// Returns all entries in order, including those beyond the agreed part.
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry<'h>> {
         self.entries.values()
     }
 
-    /// The entry that decided a call: the accepted one, else the last refused one. A login that was told to start over
-    /// has not been decided by that.
+    /// Returns the entry that decided a call: the accepted one, or else the last rejected one. An entry that made a
+    /// login retry does not count.
     pub(crate) fn decisive(&self, call: u64) -> Option<&Entry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
@@ -151,7 +154,7 @@ impl<'h> Log<'h> {
         }
     }
 
-    /// Finds the call that an entry is for.
+    /// Returns the call that proposed an entry. An entry that matches no proposal ends the agreed log.
     fn join(
         &mut self,
         seen: Moment,
@@ -189,7 +192,7 @@ impl<'h> Log<'h> {
         proposal.map(|(call, _)| *call)
     }
 
-    /// Finds where the log begins and up to where it has no holes.
+    /// Sets `base`, and lowers `end` to just before the first gap or decreasing term.
     fn close(&mut self, first_start: u64, findings: &mut Findings) {
         self.base = first_start;
         let mut whole = self.base;
@@ -214,7 +217,7 @@ impl<'h> Log<'h> {
         self.end = self.end.min(whole);
     }
 
-    /// Each call takes effect once, under whatever request ids.
+    /// Checks that each call takes effect at most once, even under different request ids.
     fn check_once(&self, run: &Run<'_>, findings: &mut Findings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
@@ -232,7 +235,7 @@ impl<'h> Log<'h> {
     }
 }
 
-/// How far each member is.
+/// Tracks each member's applied index, to check that it applies entries in sequence.
 #[derive(Debug, Default)]
 struct Members {
     applied: BTreeMap<u64, u64>,
@@ -265,7 +268,7 @@ impl Members {
         findings.violation(seen.event, "P11", &sentence, Vec::new());
     }
 
-    /// A snapshot takes a member forward over entries that it never applies, and only forward.
+    /// Records an installed snapshot. It may skip entries, but must advance the applied index.
     fn install(&mut self, seen: Moment, installed: &Installed, findings: &mut Findings) {
         let Installed { member, index, .. } = installed;
         let last = self.applied.insert(*member, *index);
@@ -288,7 +291,7 @@ impl Members {
     }
 }
 
-/// What two members' records of one index differ in, in words.
+/// Describes the first field in which two members' records of the same index differ.
 fn difference(one: &Applied, other: &Applied) -> Option<String> {
     if is_same(one, other) {
         return None;
@@ -383,7 +386,8 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
         && *lease == other.lease
 }
 
-/// Whether an entry's kind is that of the operation: its tag in histories and plans, or, for a login, etcd's name.
+/// Whether an entry's `kind` matches `op`. The kind is the operation's tag in histories and plans, or etcd's name for a
+/// login.
 fn has_kind(op: &Op, kind: &str) -> bool {
     words::op_name(op) == kind
         || matches!(

@@ -1,6 +1,8 @@
-//! What a history tells before any rule is asked: [`run`] makes calls of events, [`log`] joins the members' records into one
-//! agreed log, [`bounds`] holds every call's place in that log against real time, and [`reach`] knows how far each member was.
-//! Where these contradict each other, or an answer has nothing behind it, no model is needed to say so.
+//! Indexes a history and runs the checks that need no model.
+//!
+//! [`run`] assembles events into calls, [`log`] merges the members' records into one agreed log, [`bounds`] checks each
+//! call's log position against real-time order, and [`reach`] tracks each member's applied index. Contradictions
+//! between these, and responses without a log entry or view, are reported here.
 
 mod backing;
 mod bounds;
@@ -21,7 +23,7 @@ use crate::checker::findings::Findings;
 use crate::clocks::Clocks;
 use crate::record::{History, Op, TokenRules};
 
-/// All that is known of a run, for those who judge it. Nobody changes it.
+/// The calls, agreed log, real-time bounds and clocks of a run. All checks share this read-only data.
 #[derive(Debug)]
 pub(crate) struct Evidence<'h> {
     pub(crate) history: &'h History,
@@ -33,7 +35,7 @@ pub(crate) struct Evidence<'h> {
 }
 
 impl<'h> Evidence<'h> {
-    /// Puts together what the history tells, and reports what does not fit.
+    /// Indexes the history and reports inconsistencies to `findings`.
     pub(crate) fn gather(
         history: &'h History,
         run: &'h Run<'h>,
@@ -56,12 +58,12 @@ impl<'h> Evidence<'h> {
         }
     }
 
-    /// How long tokens live, and how many there may be.
+    /// Returns the token TTL and the limits on the number of tokens.
     pub(crate) fn rules(&self) -> TokenRules {
         self.history.header.tokens
     }
 
-    /// The index from whose view a call was answered, if the state there says what the answer must be.
+    /// Returns the index of the view that served `call`, if the state at that index determines the expected response.
     pub(crate) fn view(&self, call: &Call<'_>) -> Option<u64> {
         if self.log.decisive(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
             return None;

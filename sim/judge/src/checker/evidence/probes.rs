@@ -1,11 +1,12 @@
-//! Members' states as they were read at the end and at checkpoints: equal index, equal hashes (P9).
+//! Checks the probes of the members' states, taken at checkpoints and at the end. Equal indices must have equal hashes
+//! (P9).
 
 use super::log::Log;
 use crate::checker::findings::Findings;
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
-/// What a probe saw.
+/// The state hashes that a probe read from one member.
 #[derive(Clone, Copy)]
 struct Seen {
     member: u64,
@@ -14,7 +15,7 @@ struct Seen {
     digest: u64,
 }
 
-/// Compares the probes with each other and with the log's running hash.
+/// Compares the probes with each other and with the log's running digest.
 pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
     let mut first: BTreeMap<u64, Seen> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {

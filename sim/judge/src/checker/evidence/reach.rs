@@ -1,4 +1,4 @@
-//! How far each member had applied at each event.
+//! Tracks each member's applied index over the course of a history.
 
 use super::run::{Call, Moment};
 use crate::record::{Event, History, What};
@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 /// Every member's applied index over time.
 #[derive(Debug, Default)]
 pub(crate) struct Reach {
-    /// By member: a moment, and the index from there on.
+    /// For each member, the events that set its applied index, with the new index.
     members: BTreeMap<u64, Vec<(Moment, u64)>>,
 }
 
 impl Reach {
-    /// Passes over the events.
+    /// Collects the applied indices from `history`.
     pub(crate) fn of(history: &History) -> Reach {
         let mut reach = Reach::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
@@ -30,14 +30,14 @@ impl Reach {
         reach
     }
 
-    /// What the member had applied before the event.
+    /// Returns the member's applied index just before `event`.
     pub(crate) fn of_member(&self, member: u64, event: usize) -> u64 {
         self.members
             .get(&member)
             .map_or(0, |steps| before(steps, event))
     }
 
-    /// Greatest index that the call's member had applied at any moment of the call.
+    /// Returns the highest applied index of the call's member at any time during the call.
     pub(crate) fn most_during(&self, call: &Call<'_>) -> u64 {
         let steps = self
             .members
@@ -51,7 +51,7 @@ impl Reach {
             .fold(before(steps, call.invoked.event), u64::max)
     }
 
-    /// The first moment, from an event on, at which the member takes note of how far it is and has applied the index.
+    /// Returns the first event from `event` on at which the member reports an applied index of at least `index`.
     pub(crate) fn moment(&self, member: u64, index: u64, event: usize) -> Option<Moment> {
         let steps = self.members.get(&member)?;
         let from = steps.partition_point(|(at, _)| at.event < event);
@@ -60,12 +60,12 @@ impl Reach {
         step.map(|(at, _)| *at)
     }
 
-    /// When the member last took note of how far it is, and how far.
+    /// Returns the member's last reported applied index and the event that reported it.
     pub(crate) fn last(&self, member: u64) -> Option<(Moment, u64)> {
         self.members.get(&member)?.last().copied()
     }
 
-    /// When somebody first had applied more than the index.
+    /// Returns the first event at which any member had applied an index above `index`.
     pub(crate) fn first_beyond(&self, index: u64) -> Option<Moment> {
         let beyond = self.members.values().filter_map(|steps| {
             let mut steps = steps.iter();
@@ -74,7 +74,7 @@ impl Reach {
         beyond.map(|(at, _)| *at).min()
     }
 
-    /// What the member that was furthest had applied before the event.
+    /// Returns the highest applied index of any member just before `event`.
     pub(crate) fn furthest(&self, event: usize) -> u64 {
         let members = self.members.values().map(|steps| before(steps, event));
         members.max().unwrap_or(0)

@@ -1,5 +1,5 @@
-//! Calls, made of the events that tell of them. What makes a history unfit for judging is a fault of the harness, not of
-//! the server, so it is never a violation.
+//! Assembles the events of a history into calls. A malformed history is a bug in the harness and not in the server, so
+//! it is never a violation.
 
 use crate::model::{Caller, Refusal};
 use crate::numbered::Numbered;
@@ -7,16 +7,17 @@ use crate::record::{Compare, Event, History, Op, Operand, Outcome, Signed, What}
 use crate::sequence::Sequence;
 use std::collections::BTreeMap;
 
-/// Where in the history something stands. Events at equal times keep their order, so the number is what is compared.
+/// Position of an event in the history. Positions are ordered by event number, because several events may have the same
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
-    /// Number of the event, from 0.
+    /// Number of the event, counted from 0.
     pub(crate) event: usize,
-    /// Its time, microseconds.
+    /// Virtual time of the event, in microseconds.
     pub(crate) at_us: u64,
 }
 
-/// An answer from a member's published view.
+/// The published view from which a member served a call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Served {
     pub(crate) member: u64,
@@ -25,50 +26,54 @@ pub(crate) struct Served {
     pub(crate) start_index: u64,
 }
 
-/// One call.
+/// A client call with its request, its outcome and the members' records about it.
 #[derive(Clone, Debug)]
 pub(crate) struct Call<'h> {
     pub(crate) number: u64,
     pub(crate) client: &'h str,
     pub(crate) member: u64,
-    /// The login whose token was presented.
+    /// Call number of the login whose token was presented.
     pub(crate) token: Option<u64>,
-    /// What says who asks: the token, or else the certificate of the client's connection.
+    /// Number of the credential that identifies the caller: the token, or else the certificate of the client's
+    /// connection.
     pub(crate) credential: Option<u64>,
-    /// Whether that token is signed.
+    /// Whether the presented token is a JWT.
     pub(crate) is_signed: bool,
     pub(crate) op: &'h Op,
     pub(crate) invoked: Moment,
-    /// `None`: the history ends first, which says as little as an unknown outcome.
+    /// The call's return event and outcome. `None` if the history ends first, which is equivalent to an unknown
+    /// outcome.
     pub(crate) returned: Option<(Moment, &'h Outcome)>,
-    /// The last view that it was answered from.
+    /// The last view from which the call was served.
     pub(crate) served: Option<Served>,
-    /// How often it was decided in a view.
+    /// Number of times that the call was decided in a view.
     pub(crate) decisions: u64,
-    /// Whether it was ever proposed.
+    /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
 }
 
 impl Call<'_> {
-    /// The answer, if there was one that says something.
+    /// Returns the call's return event and outcome, unless the outcome is unknown.
     pub(crate) fn answer(&self) -> Option<(Moment, &Outcome)> {
         self.returned
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
 
-    /// Whether the client was told that it was done.
+    /// Whether the call returned success.
     pub(crate) fn is_ok(&self) -> bool {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the answer says something of the state that it came from. Refusals of a token do not: they are judged by
-    /// whether anything explains them, without trusting the index that they came from.
+    /// Whether the response reveals something about the state that produced it.
+    ///
+    /// An invalid-token error does not. The checker does not trust its reported index, and looks for any state that
+    /// justifies it.
     pub(crate) fn tells_of_state(&self) -> bool {
         match self.answer() {
             Some((_, Outcome::Ok(_))) => true,
             Some((_, Outcome::Refused { message, .. })) => match Refusal::from_message(message) {
                 None | Some(Refusal::InvalidToken) => false,
-                // Of a signed token it is the state that says so.
+                // For a JWT, this error depends on the state's auth revision.
                 Some(Refusal::OldRevision) => self.is_signed,
                 Some(_) => true,
             },
@@ -76,19 +81,19 @@ impl Call<'_> {
         }
     }
 
-    /// Who asks, for a call that is decided in the very state that it is answered from.
+    /// Returns the model's caller, for a call that is authorised and served in the same state.
     pub(crate) fn caller(&self) -> Caller {
         self.credential
             .map_or(Caller::Anonymous, |login| Caller::Bearer { login })
     }
 
-    /// Whether the call asks for a member's own state, which may be old.
+    /// Whether the call is served from its member's local state, which may be stale.
     pub(crate) fn is_serializable(&self) -> bool {
         self.op.is_local()
     }
 
-    /// Whether it is the transaction with which a member deletes the key of a client that has stopped waiting for a lock or an
-    /// election (`sim/src/run/recorder/steps.rs`).
+    /// Whether the call is the transaction with which a member deletes the key of a client that stopped waiting for a
+    /// lock or an election (`sim/src/run/recorder/steps.rs`).
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         let Op::Txn {
             compare, success, ..
@@ -108,7 +113,7 @@ impl Call<'_> {
             && self.client.contains(" by n")
     }
 
-    /// Whether the call can be answered without an entry.
+    /// Whether the call can be served without a log entry.
     pub(crate) fn is_read(&self) -> bool {
         match self.op {
             Op::Get { .. }
@@ -135,30 +140,30 @@ impl Call<'_> {
     }
 }
 
-/// What was called, and which call each proposal was for.
+/// The calls of a run, with their proposals and credentials.
 #[derive(Debug, Default)]
 pub(crate) struct Run<'h> {
     pub(crate) calls: Numbered<Call<'h>>,
-    /// By request id: the call, and where it was proposed.
+    /// The call number and the proposal event of each request id.
     pub(crate) proposals: BTreeMap<u64, (u64, Moment)>,
-    /// Signed tokens, by the call that gave them.
+    /// JWTs, by the number of the call that issued them.
     pub(crate) signed: BTreeMap<u64, &'h Signed>,
-    /// Whom certificates name, by numbers that no call has.
+    /// The user (CN) of each client certificate. Certificates have numbers that no call uses.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
-    /// The certificates of clients that have one.
+    /// Certificate number of each client that has a certificate.
     certified: BTreeMap<&'h str, u64>,
-    /// Applied index in each member's store at its last start so far.
+    /// Applied index in each member's store at its most recent start.
     start_indexes: BTreeMap<u64, u64>,
 }
 
-/// Certificates are numbered from here on, far above all calls.
+/// First certificate number, far above all call numbers.
 const CERTIFICATES: u64 = 1 << 62;
 
 impl<'h> Run<'h> {
-    /// Collects the calls.
+    /// Collects the calls of `history`.
     ///
     /// # Errors
-    /// The first defect, as a sentence.
+    /// Returns a description of the first defect if the history is malformed or has no calls.
     pub(crate) fn read(history: &'h History) -> Result<Run<'h>, String> {
         let mut run = Run::default();
         let mut sequence = Sequence::new(&history.header);
@@ -179,17 +184,17 @@ impl<'h> Run<'h> {
         Ok(run)
     }
 
-    /// The call of this number.
+    /// Returns the call with the given number.
     pub(crate) fn call(&self, number: u64) -> &Call<'h> {
         &self.calls[&number]
     }
 
-    /// Whom the call's token names, or its client's certificate; empty for neither.
+    /// Returns the user named by the call's token or client certificate, or an empty string if it has neither.
     pub(crate) fn user_of(&self, call: &Call<'_>) -> &'h str {
         call.credential.map_or("", |login| self.named_by(login))
     }
 
-    /// Whom the token of a login names, or a signed one, or a certificate.
+    /// Returns the user named by a credential: a login's simple token, a JWT or a certificate.
     pub(crate) fn named_by(&self, login: u64) -> &'h str {
         if let Some(user) = self.certificates.get(&login) {
             return user;
@@ -201,7 +206,7 @@ impl<'h> Run<'h> {
         }
     }
 
-    /// Takes an event that fits to those before it.
+    /// Records an event that has already been validated against the earlier ones.
     fn take(&mut self, moment: Moment, what: &'h What) {
         match what {
             What::Invoke { .. } => self.invoke(moment, what),
@@ -270,19 +275,19 @@ impl<'h> Run<'h> {
 
     fn serve(&mut self, member: u64, call: u64, index: u64) {
         let start_index = self.start_indexes.get(&member).copied().unwrap_or(0);
-        // A client that gave up saw nothing of a later answer.
+        // Ignore views after the call has returned: a client that gave up never saw their result.
         if let Some(call) = self.calls.get_mut(&call)
             && call.returned.is_none()
         {
             call.decisions += 1;
-            // The view in which a twin was opened says nothing of the watch itself.
+            // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.
             if let Op::WatchWith { options, .. } = call.op
                 && options.twin_behind
                 && call.decisions > 1 + u64::from(options.twin)
             {
                 return;
             }
-            // An observer is let in by a read. The watch that follows can only end its stream.
+            // An Observe call is admitted by its first read. The watch that follows can only end the stream.
             if matches!(call.op, Op::Observe { .. }) && call.decisions > 1 {
                 return;
             }

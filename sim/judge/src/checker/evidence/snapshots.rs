@@ -1,11 +1,11 @@
-//! Members that jump: the state of a snapshot must be that of its place in the agreed log (P9), and whatever a member
-//! derives from its stored state must be what a start would derive from it (P10).
+//! Checks installed snapshots and derived data. A snapshot must match the agreed log at its index (P9). Data that a
+//! member derives from its stored state must equal what a restart would derive (P10).
 
 use super::log::Log;
 use crate::checker::findings::Findings;
 use crate::record::{Applied, Event, History, Installed, What};
 
-/// Holds every installed state against the log, and takes the members' own comparisons.
+/// Compares every installed snapshot with the log, and reports the members' own failed comparisons of derived data.
 pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
@@ -44,7 +44,7 @@ fn installed_at(event: usize, installed: &Installed, log: &Log<'_>, findings: &m
     }
 }
 
-/// What an installed state differs in from the one that a member reached entry by entry.
+/// Returns the first field in which a snapshot differs from the applied entry at the same index, with both values.
 fn difference(applied: &Applied, installed: &Installed) -> Option<(&'static str, String, String)> {
     let fields = [
         ("term", applied.term, installed.term),

@@ -1,5 +1,5 @@
-//! Whether every member goes on once the faults are over (P17). One that is up, and applies nothing while the others do, has locked
-//! itself up.
+//! Checks that every member makes progress after the faults are healed (P17). A running member that applies nothing
+//! while other members advance is stalled.
 
 use super::describe;
 use super::log::Log;
@@ -10,11 +10,11 @@ use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 
-/// How long a member may take for something that others have applied, once everything is healed: within that time each serves
-/// again (`sim/src/run/liveness.rs`).
+/// Time within which a member must apply entries that other members have applied, after the faults are healed. Every
+/// member must serve again within this time (`sim/src/run/liveness.rs`).
 const WITHIN_US: u64 = 7_000_000;
 
-/// Names a member that stands still when the history ends.
+/// Reports each member that is stalled when the history ends.
 pub(super) fn check(
     history: &History,
     run: &Run<'_>,
@@ -60,7 +60,7 @@ pub(super) fn check(
     }
 }
 
-/// Members that have power at the end and have not stopped.
+/// Returns the members that are running when the history ends.
 fn up(events: &[Event]) -> BTreeSet<u64> {
     let mut up = BTreeSet::new();
     for Event { what, .. } in events {
@@ -75,7 +75,7 @@ fn up(events: &[Event]) -> BTreeSet<u64> {
     up
 }
 
-/// Whether a fault, or what came of one, is the end of a member until its next start (`sim/src/run/cluster/`).
+/// Whether a fault event means that `member` is down until its next start (`sim/src/run/cluster/`).
 fn ends(what: &str, member: u64) -> bool {
     let name = format!("n{member}");
     if what.strip_prefix("kill ") == Some(&name) {
@@ -86,7 +86,7 @@ fn ends(what: &str, member: u64) -> bool {
     said.is_some_and(|said| ends.iter().any(|end| said.starts_with(end)))
 }
 
-/// Members that were removed. The cluster sends them nothing any more.
+/// Returns the members that were removed. The cluster no longer replicates to them.
 fn removed(run: &Run<'_>, log: &Log<'_>) -> BTreeSet<u64> {
     let accepted = log.entries().filter(|entry| entry.is_ok());
     accepted

@@ -1,7 +1,9 @@
-//! Locks and elections (P19). A lock is held by the lease whose key is the oldest in its queue, so at each moment by one, and an
-//! election is won in the same way. Whoever is told that it has its turn must have had it at some moment of its call; only whoever
-//! has been elected, and has not left since, speaks as a leader. Whoever gives up, or is refused, leaves no key behind, for
-//! which all others would wait.
+//! Checks locks and elections (P19).
+//!
+//! The lease whose key is the oldest in the queue holds the lock or wins the election, so there is one holder at a
+//! time. A call that acquires a lock or wins an election must have been first in the queue at some time during the
+//! call. Only an elected client that has not resigned may proclaim a value. A client that gives up or is rejected must
+//! not leave its key behind, because that key would block all other waiters.
 
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Call, Evidence, describe};
@@ -14,26 +16,27 @@ use crate::record::{Op, Outcome, Pair, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// How much later than its client a member may learn that a call is given up, microseconds: above a calm network's latency.
+/// Time by which a member may lag its client in noticing that a call was abandoned, in microseconds. It exceeds the
+/// latency of a stable network.
 const IN_FLIGHT_US: u64 = 250_000;
 
-/// The calls for locks, by where they have to be looked at.
+/// Checks lock and election calls during the replay.
 #[derive(Default)]
 pub(super) struct Queues {
-    /// Calls that were done, by the first index whose state they may have been answered from.
+    /// Calls that need a matching state, by the first index of their window.
     opening: BTreeMap<u64, Vec<u64>>,
-    /// The same by the last one.
+    /// Calls that need a matching state, by the last index of their window.
     closing: BTreeMap<u64, Vec<u64>>,
-    /// Those that are open and that no state has explained yet.
+    /// Calls whose window is open and that no state has explained yet.
     waiting: Vec<u64>,
-    /// Calls that were told that their key is gone, by the last index that they may have been answered from.
+    /// Calls that failed with "session is expired", by the last index of their window.
     expired: BTreeMap<u64, Vec<u64>>,
-    /// Calls that were given up, by the index after which nothing may be left of them.
+    /// Abandoned or rejected calls, by the index at which their key must be gone.
     left: BTreeMap<u64, Vec<u64>>,
 }
 
 impl Queues {
-    /// Collects the calls.
+    /// Collects the lock and election calls.
     pub(super) fn of(evidence: &Evidence<'_>) -> Queues {
         let mut queues = Queues::default();
         let calls = evidence.run.calls.values();
@@ -56,7 +59,7 @@ impl Queues {
                 let last = evidence.bounds.window(call.number).high;
                 queues.expired.entry(last).or_default().push(call.number);
             } else if wished(call.op).is_some() && !is_unknown_to_member(outcome) {
-                // A member that is disturbed may be slow to clear up, and one that dies never does.
+                // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let over_us = end.at_us.saturating_add(SLACK_US);
                 if calm.lasts(call.invoked.at_us, over_us) {
                     let entries = evidence.log.entries();
@@ -69,7 +72,7 @@ impl Queues {
         queues
     }
 
-    /// Looks at the calls that the state at the given indices, whose last one is the model's, concerns.
+    /// Checks the calls that depend on the state at `indices`. The model holds the state at the last of these indices.
     pub(super) fn look(
         &mut self,
         pass: &Pass<'_>,
@@ -148,7 +151,7 @@ impl Queues {
     }
 }
 
-/// The queue and the lease of whoever wants a turn.
+/// Returns the queue name and the lease of a Lock or Campaign call.
 fn wished(op: &Op) -> Option<(&str, i64)> {
     match op {
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => Some((name, *lease)),
@@ -156,12 +159,14 @@ fn wished(op: &Op) -> Option<(&str, i64)> {
     }
 }
 
-/// Whether the member says that it does not know if it has written the key, as when it gets a snapshot in place of the entry.
+/// Whether the member reported that it does not know if the key was written, for example because a snapshot replaced
+/// the entry.
 fn is_unknown_to_member(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
 }
 
-/// Whether the key of a call had the turn when its client stopped waiting. The answer may have been on its way then.
+/// Whether the call's key was first in the queue when its client stopped waiting. The response may have been in flight
+/// then.
 fn may_be_granted(pass: &Pass<'_>, call: &Call<'_>, name: &str, own: &Pair) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
@@ -174,7 +179,7 @@ fn may_be_granted(pass: &Pass<'_>, call: &Call<'_>, name: &str, own: &Pair) -> b
     holder.is_some_and(|holder| holder.key == own.key)
 }
 
-/// Whether somebody who spoke as a leader was told that it is none.
+/// Whether a Proclaim call was rejected because its client is not the leader.
 fn is_deposed(op: &Op, outcome: &Outcome) -> bool {
     matches!(op, Op::Proclaim { .. }) && error_text(outcome) == Some(NOT_LEADER)
 }
@@ -186,7 +191,7 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
     }
 }
 
-/// Whether the call's key is in the queue, and no other call with the same lease can have written it again.
+/// Whether the call's key is in the queue, and no other call with the same lease can have rewritten it.
 fn has_own_key(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let Some(((name, lease), (end, _))) = wished(call.op).zip(call.returned) else {
         return false;
@@ -202,14 +207,14 @@ fn has_own_key(pass: &Pass<'_>, call: &Call<'_>) -> bool {
         && !pass.evidence.run.calls.values().any(may_have_written)
 }
 
-/// Whether the user who waits for a turn may still read the queue and write the key in it.
+/// Whether the waiting user still has permission to read the queue and write its key.
 fn may_have_turn(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = wished(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
 }
 
-/// Whether the call may have been answered as it was in this state.
+/// Whether the call's outcome is consistent with the state `keys`.
 fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
     let Some((_, outcome)) = call.returned else {
         return true;
@@ -238,7 +243,7 @@ fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
             let first = keys
                 .holder(name)
                 .filter(|first| first.key == place_key(name, lease));
-            // Whoever is elected is told when its key was created.
+            // A Campaign response contains the creation revision of the winner's key.
             let told = match outcome {
                 Outcome::Ok(reply) => reply.kvs.first(),
                 _ => None,
@@ -250,8 +255,10 @@ fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
     }
 }
 
-/// Whether the key of a call that was given up is there, and nobody has a reason to leave it: its client has neither had it
-/// before nor asked again, and could delete it all the time.
+/// Whether an abandoned call left its key in the queue without a valid reason.
+///
+/// The key may stay if it had just become first, if it existed before the call, if the client has requested it again,
+/// or if the user could not delete it throughout.
 fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
     let Some((name, lease)) = wished(call.op) else {
         return false;
@@ -273,7 +280,7 @@ fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
         name: name.into(),
         lease,
     };
-    // A member tries to delete it until that is decided, and not again when a lost permission comes back.
+    // A member retries the deletion until it is decided. It does not try again when a lost permission is restored.
     let since = pass.evidence.bounds.window(call.number).low;
     let place = call.op.place();
     let in_queue = Call {

@@ -1,5 +1,6 @@
-//! Login entries: was the password right at some moment of the call (P5)? The entry itself says little: whether a token
-//! may be used is judged when it is used (P6), with the epochs that are noted here.
+//! Checks login entries: the password must have been correct at some time during the call (P5).
+//!
+//! The validity of the token is checked at each use (P6), against the epochs that are recorded here.
 
 use super::step::{Diverged, Step, strange};
 use crate::checker::evidence::describe::Mistake;
@@ -9,10 +10,10 @@ use crate::checker::pass::Pass;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
-/// A property, and what a login did against it.
+/// The property that a login violated, and a description of the violation.
 type Objection = (&'static str, String);
 
-/// Judges a login's entry, and carries it out.
+/// Checks a login's entry and applies it to the model.
 pub(super) fn login(
     pass: &mut Pass<'_>,
     findings: &mut Findings,
@@ -82,8 +83,9 @@ fn wrong_password(user: &str, password: &str) -> Objection {
     ("P5", what)
 }
 
-/// A signed token is given for a right password too, and claims the auth revision of the login's entry (P6): an older one
-/// would be refused at once, and a later one outlive what ends it.
+/// Checks a login that issued a JWT. The password must be correct, and the JWT must claim the auth revision of the
+/// login's entry (P6). An older revision would be rejected at once, and a later one would survive changes that should
+/// invalidate it.
 fn object_to_signed(
     pass: &mut Pass<'_>,
     call: &Call<'_>,
@@ -107,7 +109,7 @@ fn object_to_signed(
     Some(("P6", what))
 }
 
-/// A login starts over because the user's epoch moved, not for anything else.
+/// Checks that a login was retried only because its user's epoch changed.
 fn object_to_again(pass: &Pass<'_>, user: &str, index: u64, window: Window) -> Option<Objection> {
     let moved = pass.epoch_moved(user, window.local_low, index);
     moved.is_none().then(|| {
@@ -116,7 +118,7 @@ fn object_to_again(pass: &Pass<'_>, user: &str, index: u64, window: Window) -> O
     })
 }
 
-/// A password is refused because it was wrong at some moment of the call.
+/// Checks that a rejected password was wrong at some time during the call.
 fn object_to_refusal(
     pass: &Pass<'_>,
     user: &str,

@@ -1,7 +1,7 @@
-//! Steps the model through the agreed log and compares, at every index, what the members decided, what state they
-//! reported, and what the calls that were answered there were told.
+//! Replays the agreed log through the model. At each index, it compares the members' decision, their reported state and
+//! the client's response with the model's.
 //!
-//! After the first wrong decision the pass ends, because the model and the cluster are in different states from there on.
+//! The replay stops at the first wrong decision, because the model and the cluster diverge there.
 
 mod logins;
 mod own;
@@ -18,7 +18,7 @@ use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
 use step::{Diverged, Step, strange};
 
-/// Replays the log as far as it is agreed. `look` sees each state on the way, with the indices whose state it is.
+/// Replays the agreed part of the log. Calls `look` with each state and the indices at which that state holds.
 pub(super) fn replay<'e>(
     evidence: &'e Evidence<'e>,
     findings: &mut Findings,
@@ -30,17 +30,17 @@ pub(super) fn replay<'e>(
     replay.pass
 }
 
-/// A pass that is being made.
+/// A replay in progress, with the findings that it reports to.
 struct Replay<'f, 'e> {
     pass: Pass<'e>,
     findings: &'f mut Findings,
 }
 
 impl<'e> Replay<'_, 'e> {
-    /// Steps through the log. Gives the first index that was not reached.
+    /// Replays each entry. Returns the first index that was not replayed.
     fn walk(&mut self, mut look: impl FnMut(&Pass<'e>, RangeInclusive<u64>, &mut Findings)) -> u64 {
         let log = &self.pass.evidence.log;
-        // States before the log's first entry are the empty one, whatever index a call names.
+        // Every index before the first entry has the empty state.
         look(&self.pass, 0..=log.base, self.findings);
         for index in log.base.saturating_add(1)..=log.end {
             let Some(entry) = log.entry(index) else {
@@ -84,7 +84,7 @@ impl<'e> Replay<'_, 'e> {
         state_after::compare(&self.pass, self.findings, entry)
     }
 
-    /// The cluster's own entries and logins act for nobody (P8).
+    /// Checks that an internal entry or a login entry names no user (P8).
     fn check_unsigned(&mut self, entry: &Entry<'_>) -> Step {
         let user = &entry.applied.user;
         if user.is_empty() {
@@ -99,7 +99,7 @@ impl<'e> Replay<'_, 'e> {
         Err(Diverged)
     }
 
-    /// Decides an entry that is no login, and compares the decision and the client's answer.
+    /// Applies an entry other than a login to the model, and compares the decision and the client's response.
     fn request(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
@@ -120,14 +120,15 @@ impl<'e> Replay<'_, 'e> {
             Some(reported) => reported,
             None => return Err(strange(self.findings, entry, call)),
         };
-        // Which members have started the model does not know, but who is told of it was allowed to ask.
+        // The model does not track which members have started. This error only implies that the caller was authorised.
         if reported == Err(Refusal::NotEnoughStarted) {
             let decided = self.pass.model.decide(caller, call.op);
             if decided.err().is_none_or(Refusal::is_about_members) {
                 return Ok(());
             }
         }
-        // A member deletes a waiter's key even if the token has expired. After these two refusals it tries again.
+        // A member deletes a waiter's key even if the token has expired. It retries after a stale-revision or
+        // invalid-token error.
         let is_cleanup = call.is_queue_cleanup();
         if is_cleanup && reported == Err(Refusal::OldRevision) && stamped < now {
             return Ok(());
@@ -154,7 +155,7 @@ impl<'e> Replay<'_, 'e> {
             let call = call.number;
             self.pass.uses.push(Use { call, index });
         }
-        // An entry that was applied once too often answers nobody.
+        // Only the deciding entry produces the client's response. A duplicate entry does not.
         let decisive = self.pass.evidence.log.decisive(call.number);
         if decisive.is_some_and(|decisive| decisive.applied.index == index)
             && let Some(accusation) =
@@ -165,7 +166,7 @@ impl<'e> Replay<'_, 'e> {
         Ok(())
     }
 
-    /// While auth is on, somebody can administer. The rules see to it; this is where they are held to it.
+    /// Checks that an administrator exists while auth is enabled (P16). The model's rules should guarantee this.
     fn check_administrable(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
         if self.pass.model.accounts().is_administrable() {
             return Ok(());
@@ -180,7 +181,7 @@ impl<'e> Replay<'_, 'e> {
         Err(Diverged)
     }
 
-    /// Who asks: the entry must name the user of the token that was presented, and nobody else (P8).
+    /// Returns the entry's caller, and checks that the entry names exactly the user of the presented credential (P8).
     fn identify(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Result<Caller, Diverged> {
         let named = entry.applied.user.as_str();
         let wrong = match call.credential {
@@ -192,7 +193,7 @@ impl<'e> Replay<'_, 'e> {
                 if named == user {
                     return Ok(Caller::Bearer { login });
                 }
-                // A token is ignored where auth is off, and the member may have been there still.
+                // A token is ignored while auth is disabled, and the member may still have been in such a state.
                 if named.is_empty() && self.may_ignore(call, login, issued) {
                     return Ok(Caller::Anonymous);
                 }
@@ -216,13 +217,15 @@ impl<'e> Replay<'_, 'e> {
 }
 
 impl Replay<'_, '_> {
-    /// Whether a member that takes auth to be off may take the bearer of a token for nobody. It knows each simple token, which was
-    /// `issued` at that index. A signed token says itself whom it names, unless it says nothing that a member believes; and that
-    /// member may lag behind the login by any time.
+    /// Whether a member on which auth is disabled may have treated the token's holder as anonymous.
+    ///
+    /// A simple token may be ignored if auth was disabled at or after its login entry, at index `issued`. A JWT names
+    /// its user by itself, so it is ignored only if the member cannot accept it: it is forged, expired or claims a
+    /// future auth revision. The member may lag behind the login by any amount.
     fn may_ignore(&self, call: &Call<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
-            return false; // A certificate names its owner whether auth is on or not.
+            return false; // A certificate identifies its user even while auth is disabled.
         }
         let Some(signed) = evidence.run.signed.get(&login) else {
             return self.pass.last_off >= issued;
@@ -234,7 +237,8 @@ impl Replay<'_, '_> {
     }
 }
 
-/// What a client is to be told of a decision: whoever presented a token and was taken for nobody must log in again.
+/// Maps a decision to the response that the client must receive. A caller whose token was ignored gets an invalid-token
+/// error, so that it logs in again.
 fn as_told(
     caller: Caller,
     call: &Call<'_>,
@@ -248,7 +252,7 @@ fn as_told(
     }
 }
 
-/// A decision as a member reported it; `None` if the rules do not know it.
+/// Parses the decision that a member recorded. Returns `None` if the model does not know it.
 fn reported(decision: &str) -> Option<Result<(), Refusal>> {
     if decision == "ok" {
         return Some(Ok(()));

@@ -1,4 +1,5 @@
-//! Entries of the cluster's own: no call asks for them, and they change what tokens, leases and old revisions there are.
+//! Replays the entries that the cluster proposes without a call: token refreshes and expiries, lease expiries and
+//! automatic compactions.
 
 use super::step::{Diverged, Step};
 use crate::checker::evidence::{Entry, OWN_KINDS};
@@ -8,12 +9,12 @@ use crate::checker::pass::Pass;
 use crate::model::Refusal;
 use crate::record::Op;
 
-/// Carries out an entry of the cluster's own.
+/// Applies an internal entry to the model and checks its decision.
 pub(super) fn own(pass: &mut Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {
     let applied = entry.applied;
     let (kind, index) = (applied.kind.as_str(), applied.index);
     if !OWN_KINDS.contains(&kind) {
-        return Ok(()); // Raft's own.
+        return Ok(()); // An entry of raft itself.
     }
     if kind == "auto-compact"
         && Refusal::from_message(&applied.decision) == Some(Refusal::Compacted)
@@ -44,13 +45,14 @@ pub(super) fn own(pass: &mut Pass<'_>, findings: &mut Findings, entry: &Entry<'_
             return Err(Diverged);
         }
         ("auto-compact", _) => return compact(pass, findings, entry, Ok(())),
-        // What is left of a lease decides nothing but when it is expired, and a member's name decides nothing.
+        // Lease checkpoints affect only the time of an expiry, and the other kinds do not affect the model.
         _ => {}
     }
     Ok(())
 }
 
-/// Carries out a compaction that the members decided like this. Whether it was time for it is asked later.
+/// Checks the `reported` decision of an automatic compaction and applies it. The retention check verifies its timing
+/// later.
 fn compact(
     pass: &mut Pass<'_>,
     findings: &mut Findings,

@@ -1,4 +1,4 @@
-//! What every member reported of its state after an entry, next to the model's.
+//! Compares the state that the members reported after an entry with the model's state.
 
 use super::step::{Diverged, Step};
 use crate::checker::blame::names;
@@ -7,7 +7,7 @@ use crate::checker::findings::Findings;
 use crate::checker::pass::Pass;
 use crate::record::Op;
 
-/// Compares what every member reported of its state after the entry.
+/// Checks the auth revision, auth setting and key-value revision that the members reported after `entry`.
 pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {
     let applied = entry.applied;
     let accounts = pass.model.accounts();
@@ -47,7 +47,7 @@ pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_
     );
     let sentence =
         format!("after {after} at index {index}, {what} was {said} and should have been {right}");
-    // Granting what a name has brought with it changes nothing.
+    // If a recreated name wrongly inherited the role, granting it again changes nothing. That indicates P15.
     let property = match call.map(|call| call.op) {
         Some(Op::GrantRole { user, role })
             if names::lost(pass, user, role, index.saturating_sub(1)).is_some() =>

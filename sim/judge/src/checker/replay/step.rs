@@ -1,16 +1,16 @@
-//! Whether a pass can go on behind an entry.
+//! Result of replaying one entry.
 
 use crate::checker::evidence::{Call, Entry, describe};
 use crate::checker::findings::Findings;
 
-/// Whether the pass can go on.
+/// Result of replaying one entry. An error stops the replay.
 pub(super) type Step = Result<(), Diverged>;
 
-/// The model and the cluster are in different states; the finding has been reported.
+/// Error that stops the replay because the model no longer matches the cluster. The cause has already been reported.
 #[derive(Debug)]
 pub(super) struct Diverged;
 
-/// Reports a decision that the rules do not know, or that this kind of entry cannot have.
+/// Reports as undecided a decision that the model does not know, or that this kind of entry cannot have.
 pub(super) fn strange(findings: &mut Findings, entry: &Entry<'_>, call: &Call<'_>) -> Diverged {
     let decision = entry.applied.decision.escape_debug();
     let sentence = format!(

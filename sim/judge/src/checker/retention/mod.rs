@@ -1,6 +1,7 @@
-//! What the cluster forgets of the past of keys without anybody asking for it: nothing that it was told to keep, and whatever is
-//! older than that before long, as far as nothing disturbs it (P17). Whose clock says so does not matter: all of them stay
-//! within their drift.
+//! Checks automatic compaction against the configured retention (P17).
+//!
+//! The cluster must not compact revisions that it has to retain. While it is stable, it must compact older revisions in
+//! time. The limits allow for clock drift, so they hold on any member's clock.
 
 use super::calm::{Calm, SLACK_US};
 use super::evidence::{Entry, Moment, describe};
@@ -9,16 +10,16 @@ use super::lifetimes::{ROUNDING_US, counted};
 use super::pass::Pass;
 use crate::record::{Op, Retention, TokenRules};
 
-/// Longest time between two compactions that keep a stretch of time, microseconds.
+/// Longest interval between two compactions with time-based retention, in microseconds.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
 
-/// In such a time members look at the revision as often.
+/// Number of times that a member samples the current revision per compaction interval.
 const LOOKS: u64 = 10;
 
-/// Time between two compactions that keep a number of revisions, microseconds.
+/// Interval between two compactions with revision-based retention, in microseconds.
 const COUNTING_INTERVAL_US: u64 = 300_000_000;
 
-/// Holds the cluster's own compactions against what it was told to keep, as far as the pass has come.
+/// Checks the automatic compactions in the replayed part of the log against the configured retention.
 pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
     let Some(retention) = pass.evidence.history.header.retention else {
         let mut known = known(pass);
@@ -35,14 +36,14 @@ pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
     }
 }
 
-/// Every accepted entry, as far as the pass has come.
+/// Returns the accepted entries in the replayed part of the log.
 fn known<'p, 'e>(pass: &'p Pass<'e>) -> impl Iterator<Item = &'p Entry<'e>> {
     let entries = pass.evidence.log.entries();
     let known = entries.take_while(|entry| entry.applied.index < pass.next);
     known.filter(|entry| entry.is_ok())
 }
 
-/// Whether it is a compaction that nobody asked for.
+/// Whether the entry is an automatic compaction.
 fn is_own(entry: &Entry<'_>) -> bool {
     entry.applied.kind == "auto-compact"
 }
@@ -59,16 +60,16 @@ fn too_early(entry: &Entry<'_>, why: &str) -> Accusation {
     }
 }
 
-/// The revisions of a run, and what became of them.
+/// The times at which the revisions of a run were written and compacted.
 struct Past<'p, 'e> {
     pass: &'p Pass<'e>,
-    /// Each revision, and the entry that wrote it.
+    /// Each revision and the entry that wrote it.
     written: Vec<(i64, &'p Entry<'e>)>,
-    /// Every compaction: when it was, and the oldest revision from then on.
+    /// The event of each compaction and the oldest revision that it kept.
     compacted: Vec<(Moment, i64)>,
-    /// Those that nobody asked for.
+    /// The entry of each automatic compaction and the oldest revision that it kept.
     forgotten: Vec<(&'p Entry<'e>, i64)>,
-    /// Until when all entries are known, microseconds.
+    /// Time of the first entry that was not replayed, in microseconds. `u64::MAX` after a complete replay.
     known_us: u64,
 }
 
@@ -108,12 +109,12 @@ impl<'p, 'e> Past<'p, 'e> {
         self.pass.evidence.rules()
     }
 
-    /// A compaction that took what was to be kept.
+    /// Returns a violation for the first automatic compaction that removed revisions within the retention.
     fn early(&self, retention: Retention) -> Option<Accusation> {
         self.forgotten.iter().find_map(|(entry, oldest)| match retention {
             Retention::TimeMs(ms) => {
                 let at = self.written.partition_point(|(revision, _)| revision < oldest);
-                // The first revision has been there from the beginning.
+                // Revision 1 exists from the start of the run.
                 let since = self.written.get(at).filter(|_| *oldest > 1);
                 let since_us = since.map_or(0, |(_, entry)| entry.seen.at_us);
                 let kept_us = entry.seen.at_us.saturating_sub(since_us);
@@ -137,21 +138,21 @@ impl<'p, 'e> Past<'p, 'e> {
         })
     }
 
-    /// A revision that should have been compacted long ago.
+    /// Returns a violation for the first revision that was not compacted in time.
     fn late(&self, retention: Retention) -> Option<Accusation> {
         let (own_us, count) = match retention {
             Retention::TimeMs(ms) => {
                 let kept_us = ms.saturating_mul(1000);
                 let interval_us = kept_us.min(INTERVAL_MAX_US);
-                // A look until it is remembered, the time itself and one look more until it is the oldest that is, and then
-                // one interval at most, which ends with a look.
+                // The worst case is one sampling period until the revision is sampled, the retention plus one period
+                // until that sample is the oldest, and then one compaction interval, which ends with another period.
                 let looks_us = 3 * interval_us.div_ceil(LOOKS);
                 (u128::from(kept_us) + u128::from(interval_us + looks_us), 0)
             }
             Retention::Revisions(count) => (u128::from(COUNTING_INTERVAL_US), number(count)),
         };
         let (_, most_us) = counted(own_us, self.rules());
-        // To see the revision, and to have it compacted.
+        // Allow slack twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(2 * SLACK_US);
         let history = self.pass.evidence.history;
         let calm = Calm::of(history);
@@ -162,7 +163,7 @@ impl<'p, 'e> Past<'p, 'e> {
                 return None;
             }
             let done = self.compacted.partition_point(|(at, _)| at.at_us <= due_us);
-            // None that was accepted goes back behind another.
+            // Accepted compactions have increasing revisions, so the last one decides.
             let last = self.compacted[..done].last();
             if last.is_some_and(|(_, oldest)| *oldest >= due) {
                 return None;

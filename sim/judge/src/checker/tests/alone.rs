@@ -1,4 +1,5 @@
-//! Histories of which nothing is known but what clients saw, and what clients alone can tell of the others.
+//! Tests of histories that contain only the clients' calls, and of the client-only check's comments on complete
+//! histories.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -7,7 +8,7 @@ use crate::model::Refusal;
 use crate::record::{Event, GrantKind, History, Op, Outcome, Reply, What};
 use crate::verdict::VerdictKind;
 
-/// What clients saw of a history.
+/// Returns `history` without the members' records.
 fn seen_by_clients(history: &History) -> History {
     let is_seen = |event: &&Event| {
         matches!(
@@ -21,12 +22,12 @@ fn seen_by_clients(history: &History) -> History {
     }
 }
 
-/// The same, of a script.
+/// Returns the script's history without the members' records.
 fn bare(script: Script) -> History {
     seen_by_clients(&script.history())
 }
 
-/// Claims that the explanation says all of `words`.
+/// Asserts that the verdict's explanation contains all of `words`.
 #[track_caller]
 fn explains(history: &History, words: &[&str]) {
     let verdict = verdict_of(history);
@@ -201,7 +202,7 @@ fn a_lost_write_may_have_happened_or_not() {
     }
 }
 
-/// The state that is told is that of all calls, not of the few that contradict each other.
+/// The explanation shows the state after all calls, not only after those in the counterexample.
 #[test]
 fn the_state_of_an_explanation_is_true() {
     let (mut script, _) = Script::with_auth();
@@ -232,7 +233,7 @@ fn an_old_local_read_is_right_and_one_from_the_future_undecided() {
     script.read_at("b", 2, None, local_get("x"), before);
     passes(&bare(script));
 
-    // A member has applied what it answers, so it does not go back behind that, unless it restarts.
+    // A member has applied every write that it acknowledged, so it serves no older state unless it restarts.
     let mut script = Script::new();
     script.done("a", 2, None, put("x", "1"));
     let before = script.index();
@@ -256,7 +257,7 @@ fn an_old_local_read_is_right_and_one_from_the_future_undecided() {
     is_undecided(&bare(script), "shows no state");
 }
 
-/// Two changes ran at the same time. Only what a follower showed while it was behind tells which of them came first.
+/// Two auth changes are concurrent. Only the reads on a lagging follower reveal which came first.
 #[test]
 fn local_reads_tell_the_order_of_others() {
     for (is_given_first, keys) in [(false, ["/app/x", "b"]), (true, ["b", "/app/x"])] {
@@ -277,7 +278,7 @@ fn local_reads_tell_the_order_of_others() {
         let last = (last.0, script.commit(last.1));
         script.end(last.0, last.1);
         script.end(first.0, first.1);
-        // With both rights or with neither.
+        // Between the two changes, alice has either both permissions or neither.
         for key in keys {
             script.read_at("alice", 2, Some(alice), local_get(key), between);
         }
@@ -285,7 +286,7 @@ fn local_reads_tell_the_order_of_others() {
     }
 }
 
-/// Without the read, nothing says that the put has happened.
+/// The read is the only evidence that the put took effect.
 #[test]
 fn a_local_read_may_show_what_no_other_call_has_shown() {
     let mut script = Script::new();
@@ -324,7 +325,7 @@ fn a_violation_says_whether_clients_could_tell() {
         &["the clients' answers alone also show a mistake"],
     );
 
-    // Members that disagree are none of the clients' business.
+    // Clients cannot observe that the members' digests differ.
     let mut script = Script::new();
     script.done("a", 1, None, put("x", "1"));
     let mut history = script.history();

@@ -1,4 +1,4 @@
-//! P1 to P3 and linearizability of entries: who may do what at which place of the log.
+//! Tests of authorisation at each log position (P1 to P3) and of the linearizability of log entries.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -110,7 +110,7 @@ fn a_write_in_flight_is_decided_at_its_own_place() {
     let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
     let now = script.model().accounts().revision();
 
-    // Allowed by the rights of another place: wrong, but no barrier was passed.
+    // Allowing the write is wrong. It is not P2, because the write was sent before the revocation returned.
     let mut wrong = script;
     let answer = wrong.commit_as(request, now, Ok(Reply::default()));
     wrong.end(call, answer);
@@ -121,7 +121,7 @@ fn a_write_in_flight_is_decided_at_its_own_place() {
         &["was allowed"],
     );
 
-    // Refused for lack of the right: right.
+    // Denying the write is correct.
     let (mut script, root) = Script::with_auth();
     let revision = script.model().accounts().revision();
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -160,7 +160,7 @@ fn a_write_after_the_grant_returned_must_not_be_refused() {
 
 #[test]
 fn nothing_is_refused_as_old_because_of_a_stranger() {
-    // With a right to it or without, at an entry.
+    // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
         let (mut script, root) = Script::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
@@ -261,7 +261,7 @@ fn a_lost_write_must_obey_the_rules_too() {
     script.lose(call);
     let revision = script.model().accounts().revision();
     let _ = script.commit_as(request, revision, Ok(Reply::default()));
-    // The call asks for the previous pair, so its answer would have told what alice may not read.
+    // The put requests the previous value, so its response would have disclosed a key that alice may not read.
     breaks(
         &script.history(),
         "P12",
@@ -280,7 +280,7 @@ fn a_write_that_was_answered_stands_before_those_sent_later() {
     let _ = script.commit(late);
     let answer = script.commit(early);
     script.end(first, answer);
-    // Not sent after the other was answered: any order is fine.
+    // The two writes overlap, so either order is correct.
     let reply = Reply {
         revision: 2,
         ..Reply::default()
@@ -288,7 +288,7 @@ fn a_write_that_was_answered_stands_before_those_sent_later() {
     script.end(second, Ok(reply));
     passes(&script.history());
 
-    // But their answers tell which order it was.
+    // The revisions in their responses must match the log order, however.
     let mut script = Script::new();
     let slow = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(slow);
@@ -310,17 +310,17 @@ fn a_write_that_was_answered_stands_before_those_sent_later() {
 
 #[test]
 fn an_entry_must_not_stand_before_one_that_was_answered_before_it_was_sent() {
-    // Both are refused, so that only real time tells the order.
+    // Both calls are rejected, so only real time constrains their order.
     let mut script = Script::new();
     script.done("a", 1, None, user_delete("x"));
     script.done("b", 1, None, user_delete("y"));
     let mut history = script.history();
     passes(&history);
     swap_entries(&mut history, 2, 3);
-    // No cluster applies what nobody has proposed yet.
+    // An entry that is applied before it is proposed makes the history inconsistent.
     is_undecided(&history, "is proposed after it was applied");
 
-    // Answered before anybody applied it, and then applied after what was sent later.
+    // The first call returns before it is applied, and is then applied after a call that was sent later.
     let mut script = Script::new();
     let first = script.invoke("a", 1, None, user_delete("x"));
     let early = script.propose(first);
@@ -397,7 +397,7 @@ fn the_content_of_an_answer_counts() {
     }
 }
 
-/// Swaps what two entries say, on every member, and keeps the members' own running numbers in place.
+/// Swaps the requests and decisions of two entries on every member. Indices, revisions and digests stay in place.
 pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
     let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {

@@ -1,4 +1,4 @@
-//! P9 and P11, and histories that are no basis for a verdict.
+//! Tests of member agreement (P9), exactly-once application (P11) and malformed histories.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -6,10 +6,10 @@ use crate::checker::{Counts, count};
 use crate::model::Refusal;
 use crate::record::{Event, History, Outcome, TokenNote, What};
 
-/// A defect's name in the sentence, and what makes it.
+/// The name that the violation message uses for a field, and a function that corrupts the field.
 type Defect = (&'static str, fn(&mut What));
 
-/// A run with one write on three members, and the write.
+/// Returns a history with one write on three members, and the write's call number.
 fn written() -> (History, u64) {
     let mut script = Script::new();
     let call = script.done("a", 1, None, put("x", "1"));
@@ -155,7 +155,7 @@ fn a_request_takes_effect_once() {
         &["took effect twice, at index 2 and again at index 3"],
     );
 
-    // Under two request ids as well.
+    // The rule also holds if the call is proposed under two request ids.
     let mut script = Script::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let requests = [script.propose(call), script.propose(call)];

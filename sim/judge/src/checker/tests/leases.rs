@@ -1,4 +1,4 @@
-//! Leases: who may touch them, what hangs on them, and their end, which the cluster itself puts into the log.
+//! Tests of leases: permissions, attached keys and the expiry entries that the cluster proposes.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -7,10 +7,10 @@ use crate::record::{History, Op, Outcome, Reply, What};
 
 const LEASE: i64 = 7;
 
-/// For how long it is granted, milliseconds.
+/// TTL of the test lease, in milliseconds.
 const TTL_MS: u64 = 5000;
 
-/// The call that switches auth on, since which not everybody may do everything.
+/// Number of the call that enables auth.
 const ENABLED: u64 = 7;
 
 fn leased(key: &str) -> Op {
@@ -29,7 +29,8 @@ fn keys() -> Op {
     }
 }
 
-/// Root has a lease with the key `/root`, granted at the index that is given last, and due by now; alice has logged in.
+/// Sets up root's lease with the key `/root`, logs alice in and waits until the lease is due to expire. Returns the
+/// script, root's and alice's logins, and the index of the grant.
 fn script() -> (Script, u64, u64, u64) {
     let (mut script, root) = Script::with_auth();
     let grant = Op::LeaseGrant {
@@ -67,7 +68,7 @@ fn keys_that_outlive_their_lease_are_noticed() {
     let (mut script, root, _, granted) = script();
     let index = script.index();
     script.expire_lease(LEASE, granted);
-    // The member answers as if the lease were there.
+    // The member responds as if the lease still existed.
     let read = script.invoke("root", 2, Some(root), keys());
     let told = script.serve(read, index);
     script.events.pop();
@@ -114,8 +115,8 @@ fn whoever_may_not_write_its_keys_attaches_nothing_to_a_lease() {
     );
 }
 
-/// The lease of a cluster with a leader, renewed once and ended so many milliseconds later, or never. Something may disturb
-/// the cluster meanwhile. Gives the call that asked for it, too.
+/// Returns a history in which the lease is renewed once and `ms` milliseconds pass, and the call number of the grant.
+/// The lease then expires if `ends` is set. A fault is active during the wait if `disturbed` is set.
 fn ended_after(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
     let (mut script, root, ..) = script();
     script.push(What::Role {
@@ -148,7 +149,7 @@ fn a_lease_lives_for_its_time_and_not_much_longer() {
     for ends in [true, false] {
         let (late, grant) = ended_after(TTL_MS + 2500, ends, false);
         breaks(&late, "P17", &[grant], &["lease-grant 7", "still there"]);
-        // Whoever leads next counts anew.
+        // The next leader restarts the lease's timer.
         passes(&ended_after(TTL_MS + 2500, ends, true).0);
     }
 }
@@ -183,7 +184,7 @@ fn an_expiry_that_names_no_lease_leaves_the_rest_undecided() {
     is_undecided(&history, "names no lease");
 }
 
-/// What clients saw does not tell when a lease ended, so without the members' records nothing is said of it.
+/// The clients' calls do not reveal when a lease expired, so leases cannot be checked without the members' records.
 #[test]
 fn without_the_members_records_leases_are_not_judged() {
     let (script, ..) = script();

@@ -1,4 +1,4 @@
-//! Local reads: any one index that the member may answer from will do, whatever it says; and how stale they are.
+//! Tests of serializable reads: the search for a permitted index that matches the response, and the staleness metric.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -15,7 +15,7 @@ fn a_wrong_hint_is_no_violation() {
     let new = script.index();
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
     let answer = script.serve(call, new);
-    script.serve(call, old).unwrap(); // The last word counts.
+    script.serve(call, old).unwrap(); // The checker uses the last reported view.
     script.end(call, answer);
     let words = format!("has the answer of index {new}, which its member may give");
     is_undecided(&script.history(), &words);
@@ -49,7 +49,7 @@ fn an_answer_from_what_the_member_has_not_applied_fits_nothing() {
     script.serve(call, old).unwrap();
     script.end(call, answer);
     script.catch_up(3);
-    // The first of its two words is enough to convict it.
+    // The first of the two reported views is already a violation.
     breaks(&script.history(), "P4", &[call], &["had applied no more"]);
 }
 
@@ -72,7 +72,8 @@ fn a_value_from_after_the_revocation_is_named() {
     breaks(&script.history(), "P4", &[call, taken], &[&words]);
 }
 
-/// A read on a member that lags behind what took the right to it; the faults are healed before or not at all.
+/// Returns a history with a read on a member that has not applied a revocation, and the read's call number. If `healed`
+/// is set, the faults are healed `wait_ms` before the read.
 fn stale(wait_ms: u64, healed: bool, taking: crate::record::Op) -> (crate::record::History, u64) {
     let (mut script, root) = Script::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -100,7 +101,7 @@ fn staleness_is_measured_from_the_return_of_what_took_the_right() {
         let (history, _) = stale(400, false, taking);
         passes(&history);
         let expected = Staleness {
-            max_ms: 505, // 499, and a millisecond for each of the put's events and the read's own.
+            max_ms: 505, // 499 ms of waiting, plus 1 ms per event up to the read.
             max_entries: 1,
             calls: 1,
         };

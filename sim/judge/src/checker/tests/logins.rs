@@ -1,11 +1,12 @@
-//! P5 to P8: logins, tokens, identities.
+//! Tests of logins, tokens and caller identities (P5 to P8).
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Reply, What};
 
-/// alice's login with `old` is on its way when her password is changed; then its entry is committed with a token.
+/// Changes alice's password while a login with the old one is in flight, then commits that login with a token. Returns
+/// the script, the login and the password change.
 fn overlapped() -> (Script, u64, u64) {
     let (mut script, root) = Script::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));
@@ -19,7 +20,7 @@ fn overlapped() -> (Script, u64, u64) {
 #[test]
 fn a_login_that_overlaps_the_change_may_stand_before_it() {
     let (mut script, login, _) = overlapped();
-    // Its token is dead from the beginning, and that is how it must be treated.
+    // The token is invalid from the start, so the put must be rejected.
     script.done("mallory", 2, Some(login), put("/app/x", "1"));
     passes(&script.history());
 }
@@ -172,14 +173,14 @@ fn a_token_dies_when_auth_is_switched_off() {
 
 #[test]
 fn a_good_token_is_never_called_invalid() {
-    // At an entry.
+    // The token is rejected at a log entry.
     let (mut script, _) = Script::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let op = put("/app/x", "1");
     let call = script.denied("alice", Some(login), op, Refusal::InvalidToken);
     breaks(&script.history(), "P7", &[call, login], &["was good"]);
 
-    // Before one, on a member that lags; with and without a word of the view.
+    // The token is rejected without an entry on a lagging member, with and without a reported view.
     for is_served in [false, true] {
         let (mut script, _) = Script::with_auth();
         script.lagging.insert(3);
@@ -210,7 +211,7 @@ fn an_invalid_token_is_explained_by_what_killed_it() {
         script.end(early, Err(Refusal::InvalidToken));
         passes(&script.history());
     }
-    // Other users' changes, and a restart, explain nothing.
+    // Neither a change to another user nor a restart justifies the error.
     let (mut script, root) = Script::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     script.done("root", 1, Some(root), user_add("bob", "b"));

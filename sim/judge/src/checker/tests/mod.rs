@@ -1,5 +1,5 @@
-//! Tests of the judge: hand-written histories for each property, random ones that are right, and mutations of those
-//! that are not.
+//! Tests of the checker: scripted histories for each property, generated correct histories, and incorrect mutations of
+//! those.
 
 mod alone;
 mod decisions;
@@ -23,13 +23,14 @@ use crate::judgement::verdict_of;
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Claims that the judge has nothing to object.
+/// Asserts that the verdict is `Ok`.
 #[track_caller]
 fn passes(history: &History) {
     assert_eq!(verdict_of(history), Verdict::ok());
 }
 
-/// Claims that the judge finds `property` broken, names just these calls, and says all of `words`.
+/// Asserts that the verdict is a violation of `property` with exactly these `calls`, and that its message contains all
+/// of `words`.
 #[track_caller]
 fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     let verdict = verdict_of(history);
@@ -50,7 +51,7 @@ fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     );
 }
 
-/// Claims that the judge does not decide, and says `words`.
+/// Asserts that the verdict is `Undecided` and that its message contains `words`.
 #[track_caller]
 fn is_undecided(history: &History, words: &str) {
     let verdict = verdict_of(history);

@@ -1,5 +1,5 @@
-//! Right histories with one thing changed that makes them wrong: the judge must let none of them pass. A change that may
-//! leave the history right, because nobody saw the difference, is not made.
+//! Mutation tests: the checker must reject a correct history after one change that makes it incorrect. Changes that no
+//! client could observe are skipped, because the history may still be correct.
 
 use super::generated::{RULES, Random, Run, is_rejected};
 use super::script::refused;
@@ -7,13 +7,13 @@ use crate::model::{Ending, Model, Refusal};
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Right histories to change.
+/// Number of correct histories to mutate.
 const RUNS: u64 = 40;
 
-/// No history has as many calls.
+/// Upper bound on the call numbers in a generated history.
 const CALLS_MAX: u64 = 2000;
 
-/// Changes one thing; false if there is nothing of the kind to change.
+/// Function that applies one mutation to a history. It returns `false` if the history has nothing to mutate.
 type Mutation = fn(&mut Random, &mut History) -> bool;
 
 const MUTATIONS: [(&str, Mutation); 8] = [
@@ -45,7 +45,7 @@ fn a_history_with_one_thing_wrong_is_rejected() {
     assert!(made.values().all(|count| *count >= 5), "{made:?}");
 }
 
-/// A random one of them.
+/// Returns a random element of `choices`, or `None` if it is empty.
 fn pick<T>(random: &mut Random, mut choices: Vec<T>) -> Option<T> {
     if choices.is_empty() {
         return None;
@@ -54,7 +54,7 @@ fn pick<T>(random: &mut Random, mut choices: Vec<T>) -> Option<T> {
     Some(choices.swap_remove(usize::try_from(chosen).unwrap()))
 }
 
-/// What each call asks, and with whose token.
+/// Returns the token and the operation of each call.
 fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     let sent = history.events.iter().filter_map(|event| match &event.what {
         What::Invoke {
@@ -65,7 +65,7 @@ fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     sent.collect()
 }
 
-/// Each entry once, with the call that it is for.
+/// Returns each log entry once, with its call number, or 0 if it has no call.
 fn entries(history: &History) -> Vec<(Applied, u64)> {
     let mut requests = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -87,7 +87,7 @@ fn entries(history: &History) -> Vec<(Applied, u64)> {
     entries
 }
 
-/// Answers with a content, of calls that `choose` takes.
+/// Returns the successful outcomes that `choose` selects.
 fn replies(history: &mut History, choose: fn(&Op, &Reply) -> bool) -> Vec<&mut Outcome> {
     let calls = calls(history);
     let ends = history.events.iter_mut();
@@ -152,7 +152,7 @@ fn refuse_local_read(random: &mut Random, history: &mut History) -> bool {
     }
 }
 
-/// Lets an expiry name nobody, where a refusal shows afterwards that the token had ended, and nothing else ended it.
+/// Removes the token from an expiry entry, where that expiry is the only justification for a later invalid-token error.
 fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let right = replay(&entries, &calls);
@@ -175,7 +175,7 @@ fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// The state after each entry of a log, from the first on.
+/// Returns the model state after each log entry, by index.
 fn replay(
     entries: &[(Applied, u64)],
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
@@ -202,7 +202,7 @@ fn replay(
     states
 }
 
-/// The login whose token an entry has expired.
+/// Returns the login whose token `entry` expired.
 fn expired_by(states: &BTreeMap<u64, Model>, entry: &Applied) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
@@ -214,7 +214,8 @@ fn expired_by(states: &BTreeMap<u64, Model>, entry: &Applied) -> Option<u64> {
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
 
-/// Whether a call is refused for the token of `login` after `from`, when it is alive in these states.
+/// Whether a call is rejected for the token of `login` at or after index `from`, although the token is valid in
+/// `states`.
 fn is_refused_while_alive(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
@@ -237,7 +238,7 @@ fn is_refused_while_alive(
     })
 }
 
-/// Lets an entry be accepted that a dead token asked for.
+/// Accepts an entry that was rejected for an invalid token.
 fn wake_token(random: &mut Random, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
     let dead = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
@@ -260,7 +261,7 @@ fn wake_token(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// Exchanges the tokens of two accepted calls of different users, whose entries name them.
+/// Swaps the tokens of two accepted calls whose entries name different users.
 fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
@@ -285,7 +286,7 @@ fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// Lets an expiry count that had not seen the last use, right after that was reported.
+/// Makes an outdated expiry entry take effect, less than one TTL after the token's last refresh.
 fn expire_early(random: &mut Random, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();
@@ -313,7 +314,7 @@ fn expire_early(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// When an entry was first applied, microseconds.
+/// Returns the time at which the entry at `index` was first applied, in microseconds.
 fn at(history: &History, index: u64) -> u64 {
     let mut events = history.events.iter();
     let first =
@@ -321,7 +322,7 @@ fn at(history: &History, index: u64) -> u64 {
     first.unwrap().at_us
 }
 
-/// Changes an entry on every member.
+/// Applies `change` to every member's record of the entry at `index`.
 fn change_entry(history: &mut History, index: u64, change: impl Fn(&mut Applied)) {
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what

@@ -1,5 +1,5 @@
-//! Which property a wrong decision is blamed on: names used again (P15), edges of ranges (P14), administration (P16),
-//! and what a transaction gives away (P12).
+//! Tests of the property to which a wrong decision is attributed: reused names (P15), range boundaries (P14),
+//! administration (P16) and disclosure through transactions (P12).
 
 use super::script::*;
 use super::{breaks, passes};
@@ -27,7 +27,8 @@ fn write(key: &str) -> Op {
     }
 }
 
-/// A cluster whose alice holds these grants in addition to `/app/`, and her token.
+/// Returns a script in which alice holds `grants` in addition to `/app/`, her login, and the calls that made the
+/// grants.
 fn granted(grants: &[(&str, &str)]) -> (Script, u64, Vec<u64>) {
     let (mut script, root) = Script::with_auth();
     let given = grants.iter().map(|(key, end)| {
@@ -39,7 +40,7 @@ fn granted(grants: &[(&str, &str)]) -> (Script, u64, Vec<u64>) {
     (script, alice, given)
 }
 
-/// The call that switched auth on in [`Script::with_auth`].
+/// Number of the call that enables auth in [`Script::with_auth`].
 const ENABLING: u64 = 7;
 
 #[test]
@@ -56,7 +57,7 @@ fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
         let words = ["alice may only readwrite /app/", "does not cover that"];
         breaks(&script.history(), "P14", &[call, ENABLING], &words);
     }
-    // Far from every edge it is no arithmetic.
+    // A key far from every boundary is not a range error.
     let (mut script, alice, _) = granted(&[("a", "c")]);
     let call = script.forced("alice", 2, Some(alice), write("z"));
     breaks(
@@ -65,7 +66,7 @@ fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
         &[call, ENABLING],
         &["no permission"],
     );
-    // Nor if the right was taken away.
+    // A permission that was revoked is not a range error either.
     let (mut script, root) = Script::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let op = grant("app", GrantKind::Readwrite, "/app0", "");
@@ -88,7 +89,7 @@ fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
 #[test]
 fn too_little_allowed_at_an_edge_is_wrong_arithmetic() {
     let edges: [(&[(&str, &str)], Op); 3] = [
-        // Two grants together, an open end, a single key that touches a range.
+        // The cases: two adjoining grants, an unbounded grant, and a single key that adjoins a range.
         (&[("a", "c"), ("c", "e")], range("b", "d")),
         (&[("x", "\0")], write("y")),
         (&[("/app0", "")], write("/app0")),
@@ -99,7 +100,7 @@ fn too_little_allowed_at_an_edge_is_wrong_arithmetic() {
         let calls = [call, *given.last().unwrap()];
         breaks(&script.history(), "P14", &calls, &["which covers that"]);
     }
-    // A member that lags behind the grant need not have reckoned wrongly.
+    // If the member has not applied the grant, the cause may be lag and not a range error.
     let (mut script, root) = Script::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     script.lagging.insert(1);
@@ -190,7 +191,7 @@ fn root_stays_root_while_auth_is_on() {
         script.end(call, Ok(Reply::default()));
         breaks(&script.history(), "P16", &[call], &["root must be there"]);
     }
-    // Refused it was, but for the wrong reason.
+    // The call is rejected, but with the wrong error.
     let (mut script, _) = Script::with_auth();
     let op = user_delete("root");
     let call = script.denied("ada", None, op, Refusal::InvalidManagement);
@@ -214,7 +215,7 @@ fn who_never_was_an_administrator_must_not_administer() {
         &["no permission"],
     );
 
-    // Whoever was one until lately is another matter.
+    // For a user whose admin role was revoked, the violation is P2.
     let (mut script, root) = Script::with_auth();
     script.done("root", 1, Some(root), grant_role("alice", "root"));
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -235,7 +236,8 @@ fn everybody_may_see_their_own_roles() {
     breaks(&script.history(), "P16", &[call], &["had the right"]);
 }
 
-/// A cluster of which `who` (nobody for an empty name) asked something that leaves no entry, and was told this.
+/// Returns a history in which the given user, or an anonymous caller for an empty name, makes a call without a log
+/// entry and gets the given response. Also returns the call's number.
 fn asked(who: &str, op: Op, told: Result<Reply, Refusal>) -> (History, u64) {
     let (mut script, root) = Script::with_auth();
     let token = match who {
@@ -257,7 +259,7 @@ fn whoever_has_a_name_may_look_and_administrators_may_act() {
     let done = Ok(Reply::default());
     let rows = [
         ("root", MOVE_LEADER, done.clone()),
-        // Who leads the judge does not know.
+        // The checker does not know which member is the leader.
         ("root", MOVE_LEADER, Err(Refusal::NotLeader)),
         ("alice", MOVE_LEADER, Err(Refusal::PermissionDenied)),
         (
@@ -288,7 +290,7 @@ fn who_may_look_after_the_cluster_is_no_other_and_no_fewer() {
             "P16",
             "alice had no permission",
         ),
-        // Whoever is told that was let in.
+        // This error implies that the caller passed the permission check.
         (
             "alice",
             MOVE_LEADER,
@@ -353,7 +355,7 @@ fn what_a_transaction_gives_away_depends_on_what_its_caller_lacks() {
     };
     let rows = [
         ("P12", nested(get("/other"))),
-        ("P12", nested(get("/app0"))), // At an edge, but nested.
+        ("P12", nested(get("/app0"))), // At a range boundary, but nested.
         ("P1", nested(write("/other"))),
         ("P12", compare(1)),
         ("P14", compare(0)),

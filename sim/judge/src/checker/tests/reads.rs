@@ -1,4 +1,5 @@
-//! Reads: linearizable ones see all that was answered before they were sent, local ones see one index of their member.
+//! Tests of reads. A linearizable read sees every call that returned before it was sent. A serializable read sees a
+//! single index of its member.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
@@ -160,7 +161,7 @@ fn calls_that_cross_a_restart_do_not_go_back_either() {
         script.done("a", 1, None, put("x", "2"));
         script
     };
-    // Sent while the member was down, and answered once it was back.
+    // The read is sent before the member restarts, and served after the restart.
     let mut script = twice_written();
     script.read_at("b", 3, None, local_get("x"), 3);
     let call = script.invoke("b", 3, None, local_get("x"));
@@ -173,7 +174,7 @@ fn calls_that_cross_a_restart_do_not_go_back_either() {
         &[call],
         &["had answered from index 3"],
     );
-    // An answer that was on its way when its member fell.
+    // The response is in flight when its member restarts.
     let mut script = twice_written();
     let call = script.invoke("b", 3, None, local_get("x"));
     let answer = script.serve(call, 3);
@@ -253,7 +254,7 @@ fn a_refusal_without_a_view_needs_a_reason_within_the_call() {
     passes(&check(Refusal::PermissionDenied, true).0);
     let (history, call) = check(Refusal::PermissionDenied, false);
     breaks(&history, "P3", &[call], &["was refused"]);
-    // Nothing that anybody changes is a reason to call a request old.
+    // With a simple token, no auth change justifies a stale-revision error.
     for revokes in [true, false] {
         let (history, call) = check(Refusal::OldRevision, revokes);
         breaks(&history, "P18", &[call], &["was refused"]);

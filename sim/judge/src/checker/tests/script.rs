@@ -1,5 +1,7 @@
-//! Writes histories by hand: a make-believe cluster of three members that decides as the model does, unless the test
-//! says otherwise.
+//! Builds test histories. A fake cluster of three members decides each call as the model does, unless the test
+//! overrides the decision.
+//!
+//! The file is long because it has a helper for each kind of event, log entry and operation.
 
 use crate::history_file::FORMAT;
 use crate::model::{Caller, Model, Refusal};
@@ -12,22 +14,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MEMBERS: u64 = 3;
 
-/// What the cluster says to a call.
+/// The fake cluster's response to a call.
 pub(super) type Answer = Result<Reply, Refusal>;
 
-/// A history in the making.
+/// Builder of a test history, backed by a fake three-member cluster.
 #[derive(Clone)]
 pub(super) struct Script {
-    /// State after each index.
+    /// Model state after each log index.
     pub(super) states: Vec<Model>,
     pub(super) events: Vec<Event>,
-    /// Members that apply nothing for now.
+    /// Members that currently do not apply new entries.
     pub(super) lagging: BTreeSet<u64>,
-    /// How tokens are signed, if they are.
+    /// JWT settings, if the cluster issues JWTs.
     pub(super) signed: Option<SignedRules>,
-    /// What the cluster was told to keep, if it compacts by itself.
+    /// Retention of automatic compaction, if it is enabled.
     pub(super) retention: Option<Retention>,
-    /// Whom tokens name that were signed outside of the cluster.
+    /// Users named by certificates and by JWTs signed outside the cluster, by credential number.
     pub(super) bearers: BTreeMap<u64, String>,
     rules: TokenRules,
     pub(super) now_us: u64,
@@ -38,12 +40,12 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// A new cluster.
+    /// Creates a new cluster with the default token limits.
     pub(super) fn new() -> Script {
         Script::with_rules(TokenRules::default())
     }
 
-    /// A new cluster with these limits on tokens.
+    /// Creates a new cluster with the given token limits.
     pub(super) fn with_rules(rules: TokenRules) -> Script {
         let mut script = Script {
             states: vec![Model::with_rules(rules)],
@@ -67,13 +69,16 @@ impl Script {
         script
     }
 
-    /// A cluster with auth on: `root` with password `r`; `alice` with password `old` and the role `app`, which may read
-    /// and write everything under `/app/`. Gives root's login.
+    /// Creates a cluster with auth enabled, and returns it with the call number of root's login.
+    ///
+    /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
+    /// keys under `/app/`.
     pub(super) fn with_auth() -> (Script, u64) {
         Script::with_auth_and_rules(TokenRules::default())
     }
 
-    /// The same, with these limits on tokens.
+    /// Creates a cluster with auth enabled and the given token limits, and returns it with the call number of root's
+    /// login.
     pub(super) fn with_auth_and_rules(rules: TokenRules) -> (Script, u64) {
         let mut script = Script::with_rules(rules);
         for op in setup() {
@@ -83,24 +88,24 @@ impl Script {
         (script, root)
     }
 
-    /// Adds an event, a millisecond after the last one.
+    /// Appends an event one millisecond after the previous one.
     pub(super) fn push(&mut self, what: What) {
         self.now_us += 1000;
         let at_us = self.now_us;
         self.events.push(Event { at_us, what });
     }
 
-    /// Time of the last event, milliseconds.
+    /// Returns the current time in milliseconds.
     pub(super) fn now_ms(&self) -> u64 {
         self.now_us / 1000
     }
 
-    /// Newest log index.
+    /// Returns the last log index.
     pub(super) fn index(&self) -> u64 {
         self.states.len() as u64 - 1
     }
 
-    /// State at the newest index.
+    /// Returns the model state at the last log index.
     pub(super) fn model(&self) -> &Model {
         self.states.last().unwrap()
     }
@@ -130,18 +135,19 @@ impl Script {
         request_id
     }
 
-    /// Commits a proposal, decided as the model decides.
+    /// Commits a proposal with the model's decision.
     pub(super) fn commit(&mut self, request_id: u64) -> Answer {
         let revision = self.model().accounts().revision();
         self.commit_stamped(request_id, revision)
     }
 
-    /// Commits a proposal that was stamped with an auth revision.
+    /// Commits a proposal that is stamped with auth revision `revision`.
     pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> Answer {
         self.commit_from(request_id, revision, true)
     }
 
-    /// The same, for a token that may have been ignored because auth was off where it was looked up.
+    /// Commits a stamped proposal with the model's decision. If `named` is false, the caller is anonymous, as when the
+    /// member ignored the token because auth was disabled.
     pub(super) fn commit_from(&mut self, request_id: u64, revision: u64, named: bool) -> Answer {
         let (_, token, op) = self.calls[&self.requests[&request_id]].clone();
         let token = token.filter(|_| named);
@@ -151,13 +157,13 @@ impl Script {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal, decided as the test says.
+    /// Commits a proposal with the decision that the test supplies.
     pub(super) fn commit_as(&mut self, request_id: u64, revision: u64, answer: Answer) -> Answer {
         let token = self.calls[&self.requests[&request_id]].1;
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal for whoever the token names.
+    /// Commits a proposal with the supplied decision, in an entry that names the user of `token`.
     pub(super) fn commit_named(
         &mut self,
         request_id: u64,
@@ -191,30 +197,32 @@ impl Script {
         answer.map(|_| done)
     }
 
-    /// Commits a login that has to start over.
+    /// Commits a login entry whose decision is to retry.
     pub(super) fn commit_again(&mut self, request_id: u64) {
         let same = self.model().clone();
         self.append(request_id, "login", "", 0, "again", same);
     }
 
-    /// Lets time pass.
+    /// Advances the time by `ms` milliseconds.
     pub(super) fn wait_ms(&mut self, ms: u64) {
         self.now_us += ms * 1000;
     }
 
-    /// The entry that reports uses of the tokens of these logins.
+    /// Commits a `token-refresh` entry for the tokens of `logins`. Returns its index.
     pub(super) fn refresh(&mut self, logins: &[u64]) -> u64 {
         let notes = logins.iter().map(|login| self.note(*login, 0)).collect();
         self.own("token-refresh", notes)
     }
 
-    /// The entry that expires the token of a login, if its use has been reported just that often.
+    /// Commits a `token-expire` entry, which takes effect if the token was refreshed exactly `refresh_count` times.
+    /// Returns its index.
     pub(super) fn expire(&mut self, login: u64, refresh_count: u64) -> u64 {
         let note = self.note(login, refresh_count);
         self.own("token-expire", vec![note])
     }
 
-    /// The entry that expires a lease, if it was last renewed at that index.
+    /// Commits a `lease-expire` entry, which takes effect if the lease was last renewed at `renewed_index`. Returns its
+    /// index.
     pub(super) fn expire_lease(&mut self, lease: i64, renewed_index: u64) -> u64 {
         let index = self.index() + 1;
         let note = LeaseNote {
@@ -231,7 +239,7 @@ impl Script {
         index
     }
 
-    /// The entry with which the cluster itself compacts, decided like this.
+    /// Commits an automatic compaction with the given decision.
     pub(super) fn compact(&mut self, revision: u32, decision: &str) {
         let index = self.index() + 1;
         let mut next = self.model().clone();
@@ -254,7 +262,7 @@ impl Script {
         }
     }
 
-    /// Commits an entry that no call asks for; gives its index.
+    /// Commits a `token-refresh` or `token-expire` entry. Returns its index.
     fn own(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
         let index = self.index() + 1;
         let mut next = self.model().clone();
@@ -324,7 +332,7 @@ impl Script {
         }
     }
 
-    /// Lets a member apply what it has not applied.
+    /// Makes a member apply all outstanding entries.
     pub(super) fn catch_up(&mut self, member: u64) {
         let from = self.applied.insert(member, self.index()).unwrap_or(0);
         let entries: Vec<Applied> = self.log[usize::try_from(from).unwrap()..].to_vec();
@@ -333,14 +341,14 @@ impl Script {
         }
     }
 
-    /// Restarts a member with what it had applied up to `index`; it applies the rest again.
+    /// Restarts a member at applied index `index`. The member then reapplies the later entries.
     pub(super) fn restart(&mut self, member: u64, index: u64) {
         self.push(What::Started { member, index });
         self.applied.insert(member, index);
         self.catch_up(member);
     }
 
-    /// Gives a member the newest state, without the entries that lead to it.
+    /// Installs a snapshot of the latest state on a member, skipping the entries in between.
     pub(super) fn install(&mut self, member: u64) {
         let newest = self.log.last().expect("the leader's entry is always there");
         let installed = Installed {
@@ -356,12 +364,12 @@ impl Script {
         self.push(What::Installed(Box::new(installed)));
     }
 
-    /// How far a member is.
+    /// Returns a member's applied index.
     pub(super) fn applied(&self, member: u64) -> u64 {
         self.applied[&member]
     }
 
-    /// Says that a call was answered from the view of an index.
+    /// Records that `call` was served from the view at `index`, and returns the model's response.
     pub(super) fn serve(&mut self, call: u64, index: u64) -> Answer {
         let (member, token, op) = self.calls[&call].clone();
         self.push(What::Served {
@@ -381,7 +389,7 @@ impl Script {
         self.push(What::Return { call, outcome });
     }
 
-    /// Ends a call without an answer.
+    /// Ends a call with an unknown outcome.
     pub(super) fn lose(&mut self, call: u64) {
         let outcome = Outcome::Unknown {
             code: "DeadlineExceeded".into(),
@@ -390,7 +398,7 @@ impl Script {
         self.push(What::Return { call, outcome });
     }
 
-    /// A whole call through the log.
+    /// Sends, commits and answers a call with the model's decision. Returns the call number.
     pub(super) fn done(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
@@ -399,7 +407,7 @@ impl Script {
         call
     }
 
-    /// A whole call through the log that is accepted whatever the model says.
+    /// Sends, commits and accepts a call, regardless of the model's decision. Returns the call number.
     pub(super) fn forced(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
@@ -409,7 +417,7 @@ impl Script {
         call
     }
 
-    /// A whole call through the log that is refused whatever the model says.
+    /// Sends, commits and rejects a call, regardless of the model's decision. Returns the call number.
     pub(super) fn denied(
         &mut self,
         client: &str,
@@ -425,7 +433,7 @@ impl Script {
         call
     }
 
-    /// A whole call that is answered from the view of an index.
+    /// Sends a call and answers it from the view at `index`. Returns the call number.
     pub(super) fn read_at(
         &mut self,
         client: &str,
@@ -440,7 +448,7 @@ impl Script {
         call
     }
 
-    /// A whole login that gives a token.
+    /// Performs a login that issues a token, regardless of the password. Returns the call number.
     pub(super) fn log_in(&mut self, client: &str, member: u64, user: &str, password: &str) -> u64 {
         let call = self.invoke(client, member, None, login(user, password));
         let request = self.propose(call);
@@ -449,7 +457,7 @@ impl Script {
         call
     }
 
-    /// The finished history, with a probe of each member that is not behind.
+    /// Finishes the history, adding a state probe of each member that is up to date.
     pub(super) fn history(mut self) -> History {
         let index = self.index();
         let digest = self.log.last().unwrap().digest;
@@ -477,7 +485,7 @@ impl Script {
         History { header, events }
     }
 
-    /// The user that a proposed login is for.
+    /// Returns the user of a proposed login.
     pub(super) fn subject(&self, request_id: u64) -> String {
         self.user_of(self.requests[&request_id])
     }
@@ -491,7 +499,7 @@ impl Script {
     }
 }
 
-/// The calls that [`Script::with_auth`] makes.
+/// Returns the calls with which [`Script::with_auth`] sets up users and enables auth.
 pub(super) fn setup() -> Vec<Op> {
     vec![
         user_add("root", "r"),
@@ -504,7 +512,7 @@ pub(super) fn setup() -> Vec<Op> {
     ]
 }
 
-/// The operation's tag, as it stands in the file format.
+/// Returns the operation's tag in the history file format.
 pub(super) fn kind(op: &Op) -> &'static str {
     words::op_name(op)
 }

@@ -1,11 +1,11 @@
-//! Members that install a snapshot: the jump is right, what they have then is held against the log, and local reads go
-//! on from there.
+//! Tests of snapshot installation: a snapshot may skip entries, its state must match the log, and serializable reads
+//! continue from its index.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
 use crate::record::{History, Installed, What};
 
-/// Member 3 is away for two writes, gets the state, and takes part again.
+/// Returns a script in which member 3 misses two writes and installs a snapshot, and the second write's call number.
 fn jumped() -> (Script, u64) {
     let mut script = Script::new();
     script.lagging.insert(3);

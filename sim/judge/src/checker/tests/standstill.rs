@@ -1,10 +1,11 @@
-//! Members that stand still although nothing hinders them (P17).
+//! Tests of members that stall although all faults are healed (P17).
 
 use super::script::*;
 use super::{breaks, passes};
 use crate::record::{Op, What};
 
-/// A cluster that is healed, and of which n3 applies nothing for so long. Meanwhile this happens.
+/// Returns a healed cluster in which n3 applies nothing for `ms` milliseconds. The closure runs at the start of that
+/// time.
 fn behind(ms: u64, happens: impl Fn(&mut Script)) -> Script {
     let mut script = Script::new();
     script.push(What::Healed);

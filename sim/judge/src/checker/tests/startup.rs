@@ -1,11 +1,13 @@
-//! A member's answers never go back, not even after a restart: neither its data, nor its status, health or list of members.
+//! Tests that a member never serves an older state than before, even after a restart. This covers its data, status,
+//! health and member list.
 
 use super::script::*;
 use super::{breaks, passes};
 use crate::model::Refusal;
 use crate::record::{HealthProbe, Op, Outcome, Reply, What};
 
-/// Member 3 acknowledges a put, and restarts with a store from before it. Returns root's token and that older index.
+/// Makes member 3 acknowledge a put and restart with a store from before that put. Returns the script, root's login and
+/// the older index.
 fn restarted_behind_own_write() -> (Script, u64, u64) {
     let (mut script, root) = Script::with_auth();
     let old = script.index();
@@ -56,7 +58,7 @@ fn member_below_its_floor_is_live_but_not_ready() {
     }
 }
 
-/// Lets member 3 answer `op` from its newest state, with `change` applied to the right answer.
+/// Makes member 3 serve `op` from its latest state, with `change` applied to the correct response.
 fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (Script, u64) {
     let (mut script, root) = Script::with_auth();
     let index = script.index();

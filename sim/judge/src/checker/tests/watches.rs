@@ -1,11 +1,11 @@
-//! Watches: what they are told, and where they end.
+//! Tests of the events that a watch receives and of the point at which it must end.
 
 use super::script::*;
 use super::{breaks, passes};
 use crate::model::Refusal;
 use crate::record::{Change, Op, Reply, Watched, What};
 
-/// The call that switches auth on.
+/// Number of the call that enables auth.
 const ENABLED: u64 = 7;
 
 fn watch(key: &str, range_end: &str) -> Op {
@@ -25,14 +25,14 @@ fn change(revision: i64, key: &str, value: &str) -> Change {
     }
 }
 
-/// A watch that a test writes.
+/// An open watch in a scripted history.
 struct Watching {
     call: u64,
     revision: i64,
 }
 
 impl Watching {
-    /// Opens a watch on member 2, from its newest state.
+    /// Opens a watch on member 2, at that member's latest state.
     fn open(script: &mut Script, token: Option<u64>, op: Op) -> Watching {
         let call = script.invoke("watcher", 2, token, op);
         let index = script.applied(2);
@@ -40,7 +40,7 @@ impl Watching {
         Watching { call, revision }
     }
 
-    /// Its member ends it, or the stream breaks.
+    /// Ends the watch. The member cancels it with the error `ended`, or the stream breaks if that is `None`.
     fn end(&self, script: &mut Script, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
@@ -54,7 +54,7 @@ impl Watching {
         );
     }
 
-    /// Its client has listened for as long as it wanted to.
+    /// Ends the watch as a client that closes it after its planned duration.
     fn leave(&self, script: &mut Script, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
@@ -75,7 +75,8 @@ impl Watching {
     }
 }
 
-/// Alice watches what she may read; then she loses her role between two writes. Gives the watch, and the call that took it.
+/// Makes alice open a permitted watch and then lose her role between two writes. Returns the script, the watch and the
+/// revoking call.
 fn revoked() -> (Script, Watching, u64) {
     let (mut script, root) = Script::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
@@ -93,7 +94,7 @@ fn a_watch_ends_where_the_right_was_taken() {
     let (mut script, watching, _) = revoked();
     watching.end(&mut script, vec![change(2, "/app/x", "1")], denied);
     passes(&script.history());
-    // Its client may have heard less: the stream broke.
+    // The client may receive fewer events if the stream breaks.
     let (mut script, watching, _) = revoked();
     watching.end(&mut script, vec![], None);
     passes(&script.history());
@@ -126,7 +127,7 @@ fn a_password_change_and_a_period_without_auth_end_watches() {
             script.done("root", 1, Some(root), change_password("alice", "new"));
         } else {
             script.done("root", 1, Some(root), Op::AuthDisable {});
-            // Nothing is checked while auth is off.
+            // The watch continues while auth is disabled.
             script.done("root", 1, None, put("/app/x", "1"));
             script.done("root", 1, None, Op::AuthEnable {});
         }
@@ -207,7 +208,8 @@ fn a_watch_is_told_every_change_once_and_in_order() {
     }
 }
 
-/// Alice watches a calm cluster; a key is written, then her role is taken, and then she listens for so long.
+/// Makes alice watch a stable cluster, writes a key, revokes her role and waits `after_ms`. Returns the script, the
+/// watch and the revoking call.
 fn listened(after_ms: u64) -> (Script, Watching, u64) {
     let (mut script, root) = Script::with_auth();
     script.push(What::Role {
@@ -245,7 +247,7 @@ fn whoever_listens_to_the_end_hears_everything_in_time() {
         } else {
             passes(&script.history());
         }
-        // A stream that broke says nothing about what came after that.
+        // A broken stream may have missed any later event.
         let (mut script, watching, _) = listened(after_ms);
         watching.end(&mut script, vec![], None);
         passes(&script.history());
@@ -260,7 +262,7 @@ fn no_watch_is_opened_without_the_right() {
     script.read_at("alice", 2, Some(alice), watch("/b", ""), index);
     passes(&script.history());
     let (mut script, root) = Script::with_auth();
-    // Before it, everybody might watch everything, and no other revision would say that this was later.
+    // This write advances the revision. Otherwise, the watch could have been created before auth was enabled.
     script.done("root", 1, Some(root), put("/app/x", "1"));
     let alice = script.log_in("alice", 1, "alice", "old");
     let open = script.invoke("alice", 2, Some(alice), watch("/app/x", "\0"));

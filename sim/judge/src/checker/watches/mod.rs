@@ -1,9 +1,11 @@
-//! Open watches. What one is told is what was written to its range, from its start on, once and in order (P11). Each auth
-//! change asks anew whether it may go on: nothing behind the first one that says no is told, and no watch is ended for
-//! anything else (P13). Whether it could be opened is judged like a local read.
+//! Checks open watches.
 //!
-//! A client that listened to the end must also have heard in time what there was to hear: each change (P11), and that its
-//! watch is over (P13). One whose stream broke may have missed anything.
+//! A watch receives the changes to its range from its start revision on, once and in order (P11). Its permission is
+//! rechecked at each auth change. It receives nothing after the change that revokes its access, and it is not cancelled
+//! for any other auth change (P13). The creation of a watch is checked like a serializable read.
+//!
+//! A client that kept its watch open for the planned duration must also have received each change (P11) and the
+//! cancellation (P13) in time. A client whose stream broke may have missed anything.
 
 mod options;
 
@@ -20,48 +22,49 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A watch that a member opened.
+/// A watch that a member has created, and the state of its permission.
 struct Open {
     call: u64,
     watcher: Watcher,
-    /// Auth changes up to the one that it was last held against.
+    /// Auth generation at which the watch's permission was last checked.
     generation: u64,
     lost: Option<Loss>,
 }
 
-/// Where a watcher lost the right to go on.
+/// The point at which a watcher lost its permission.
 #[derive(Clone, Copy)]
 struct Loss {
     index: u64,
-    /// Newest revision that may still be told.
+    /// Highest revision that the watch may still receive.
     revision: i64,
     refusal: Refusal,
-    /// Index of the first state in which the member can notice it: a later one if it skips `index` by a snapshot.
+    /// First index at which the member can notice the loss. It is above `index` if the member skips that entry with a
+    /// snapshot.
     noticed: u64,
 }
 
-/// A member's way over entries that it never applied, because a snapshot took it there.
+/// A range of log entries that a member skipped by installing a snapshot.
 struct Jump {
     member: u64,
-    /// The event that tells of it.
+    /// Number of the event that records the installation.
     event: usize,
     from: u64,
     to: u64,
 }
 
-/// Every watch of a history, as far as the pass has come.
+/// Checks the watches of a history during and after the replay.
 pub(super) struct Watches {
-    /// Calls by the index from whose state they were opened.
+    /// Watch calls by the index of the view in which they were created.
     opening: BTreeMap<u64, Vec<u64>>,
     open: Vec<Open>,
     jumps: Vec<Jump>,
-    /// Compactions: the index of each, and the oldest revision that could be read from then on.
+    /// Log index of each compaction and the oldest revision that it kept.
     compactions: Vec<(u64, i64)>,
     calm: Calm,
 }
 
 impl Watches {
-    /// Collects the watches that were opened.
+    /// Collects the watches that were created.
     pub(super) fn of(evidence: &Evidence<'_>) -> Watches {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
@@ -83,8 +86,8 @@ impl Watches {
         }
     }
 
-    /// Holds open watches against the state at the given indices, whose last one is the model's, and opens those that began
-    /// there.
+    /// Rechecks the open watches and adds those that were created at `indices`. The model holds the state at the last
+    /// of these indices.
     pub(super) fn look(&mut self, pass: &Pass<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
@@ -100,7 +103,8 @@ impl Watches {
         }
         for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*number);
-            // While auth is off, an expired token is ignored. If it may have expired, the end of the watch tells whether it was.
+            // An expired token is ignored while auth is disabled. If it may have expired, the watch's final error shows
+            // whether it had.
             let may_be_ignored =
                 !pass.model.accounts().is_enabled() && expiry::may_be_over(pass.evidence, call);
             let ended =
@@ -118,7 +122,7 @@ impl Watches {
         }
     }
 
-    /// Judges what the watches were told, when the pass has ended.
+    /// Checks the events and the cancellation that each watch received. Call this after the replay.
     pub(super) fn settle(&self, pass: &Pass<'_>, findings: &mut Findings) {
         let is_whole = pass.next > pass.evidence.log.end;
         for watch in &self.open {
@@ -154,8 +158,8 @@ impl Watches {
 }
 
 impl Watches {
-    /// Whether a watch was ended because what it had to tell next had been compacted. That may happen to one that starts in the
-    /// past, or is slow.
+    /// Whether the watch was correctly cancelled because its next revision had been compacted. That can happen to a
+    /// slow watch, or to one that starts at a past revision.
     fn is_behind_compaction(&self, pass: &Pass<'_>, call: &Call<'_>, watched: &Watched) -> bool {
         let says_so = |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
         let (Some((end, _)), true) = (call.returned, watched.ended.as_ref().is_some_and(says_so))
@@ -170,11 +174,12 @@ impl Watches {
         compacted.is_some_and(|(_, oldest)| next < *oldest)
     }
 
-    /// Whether a client that listened to the end should have heard more.
+    /// Returns a violation if a client that kept its watch open missed an event or the cancellation.
     fn judge_missed(&self, pass: &Pass<'_>, watch: &Open, watched: &Watched) -> Option<Found> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
-        // When the member had come so far, if a calm time long enough to tell the client followed before that left.
+        // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
+        // before it left.
         let known = |index| {
             let known = pass
                 .evidence
@@ -213,11 +218,11 @@ impl Watches {
     }
 }
 
-/// A property, what a watch did against it, and other calls that this names.
+/// The property that a watch violated, a description of the violation, and a related call, if any.
 type Found = (&'static str, String, Option<u64>);
 
 impl Open {
-    /// Asks whether the watch may go on behind the auth change at `index`.
+    /// Checks whether the watch still has its permission after the auth change at `index`.
     fn recheck(&mut self, pass: &Pass<'_>, jumps: &[Jump], index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
@@ -231,11 +236,11 @@ impl Open {
             return;
         };
         if let Some(lost) = &mut self.lost {
-            // The member gives the reason that holds in the snapshot's state.
+            // The member reports the error that applies in the snapshot's state.
             lost.refusal = refusal;
             return;
         }
-        // Nobody knows what of the gap lies before the change, so nothing of it may be told.
+        // The member cannot tell which skipped writes precede the change, so it may deliver none of them.
         let before = jump.and_then(|jump| pass.evidence.log.entry(jump.from));
         let revision = before.map_or(pass.model.kv_revision(), |entry| entry.applied.kv_revision);
         self.lost = Some(Loss {
@@ -246,7 +251,8 @@ impl Open {
         });
     }
 
-    /// Whether the watch ended where it had to, and only there, unless it came `too_late` for what it had to tell next.
+    /// Returns a violation if the watch received events after losing its permission, or was cancelled for a wrong
+    /// reason. `too_late` means that a compaction justifies the cancellation.
     fn judge_end(
         &self,
         pass: &Pass<'_>,
@@ -282,7 +288,7 @@ impl Open {
     }
 }
 
-/// Why a watch had to end, and the call that did it.
+/// Describes why a watch had to end, and returns the call that caused it.
 fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
     let Loss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
@@ -295,7 +301,8 @@ fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
     (format!("{what} ended it at index {index} (`{why}`)"), by)
 }
 
-/// Whether the changes are those that were written, without a gap. `is_whole`: the pass has seen all that was written.
+/// Returns a violation unless the received events are a prefix of the written changes. After an incomplete replay, only
+/// events up to the model's revision are checked.
 fn judge_changes(
     pass: &Pass<'_>,
     call: &Call<'_>,
@@ -312,7 +319,7 @@ fn judge_changes(
         let (before, after) = (words::change(before), words::change(after));
         return Some(("P11", format!("was told of {after} after {before}"), None));
     }
-    // In one revision the order says nothing that the model knows.
+    // The model does not define the order of events within one revision.
     told.sort_unstable();
     let mut written = written(pass, call)?.into_iter();
     let wrong = told.into_iter().find_map(|told| {
@@ -326,7 +333,8 @@ fn judge_changes(
     Some(("P11", sentence, None))
 }
 
-/// Everything that was written to the range of a watch from its start on.
+/// Returns the changes that a watch should receive: those in its range that pass its filters, from its start revision
+/// on.
 fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
@@ -337,7 +345,7 @@ fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
     Some(changes)
 }
 
-/// The first revision that a watch was to be told of.
+/// Returns the first revision that a watch should receive.
 fn first_revision(call: &Call<'_>) -> Option<i64> {
     match (call.op, call.returned) {
         (
@@ -351,7 +359,7 @@ fn first_revision(call: &Call<'_>) -> Option<i64> {
     }
 }
 
-/// What the watch was told, if it was opened and its end is known.
+/// Returns the events and the ending of a watch, if it was created and its outcome is known.
 fn watched<'c>(call: &Call<'c>) -> Option<&'c Watched> {
     match call.returned {
         Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),
@@ -359,7 +367,7 @@ fn watched<'c>(call: &Call<'c>) -> Option<&'c Watched> {
     }
 }
 
-/// Every snapshot that a member installed, with what it had applied before.
+/// Returns every snapshot installation, with the member's applied index before and after it.
 fn jumps(history: &History) -> Vec<Jump> {
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
     let mut jumps = Vec::new();

@@ -1,5 +1,5 @@
-//! Checks the options of a watch: filters, previous values, and progress notifications, which must be neither ahead of the events
-//! nor below a revision that the client has seen.
+//! Checks the options of a watch: filters, previous values and progress notifications. A progress notification must be
+//! neither ahead of the events nor below a revision that the client has seen.
 
 use crate::checker::evidence::Call;
 use crate::model::Keyspace;
@@ -15,7 +15,8 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
     }
 }
 
-/// What is wrong with a watch whose changes are the first ones of `written`.
+/// Describes the first wrong previous value or progress notification of a watch. The watch's events must be a prefix of
+/// `written`.
 pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
@@ -36,8 +37,8 @@ pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Opt
     ahead.or_else(|| progress_goes_back(*start_revision, reply))
 }
 
-/// Finds a progress notification below a revision that the client had reached. A client that resumed the watch from there would
-/// get events twice, or events from before its start.
+/// Finds a progress notification below a revision that the client had reached. A client that resumed the watch from
+/// that notification would receive events twice, or events from before its start.
 fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     let changes = &reply.watched.as_ref()?.changes;
     let mut reached = reply.revision.max(start_revision.saturating_sub(1));

@@ -1,4 +1,4 @@
-//! Tests of what is refused: every defect is told with its place, and nothing that a file can hold ends the program.
+//! Tests of invalid input: every defect is reported with its position, and no input causes a crash.
 
 use super::{Object, Recording};
 use std::path::Path;
@@ -10,7 +10,7 @@ fn refusal(text: &[u8], object: Option<Object>) -> String {
     }
 }
 
-/// What a file holds, and how its error begins.
+/// Invalid file contents, each with the expected start of its error message.
 const DEFECTS: [(&str, &str); 21] = [
     ("", "file:1:1: the file is empty"),
     (" \n", "file:1:1: the file is empty"),
@@ -174,7 +174,6 @@ fn no_depth_ends_the_program() {
     }
 }
 
-/// Whatever a disk or a person does to a file, it is read or refused.
 #[test]
 fn a_changed_file_is_read_or_refused() {
     let text = "[{:process 0, :type :invoke, :f :cas, :value [1 \"\\u00e9\\n\"]}\n\

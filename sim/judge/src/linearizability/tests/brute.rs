@@ -1,17 +1,18 @@
-//! The obviously correct check: every order of the calls that respects real time, with every set of the calls of unknown
-//! outcome. It shares nothing with the search but the model, and knows nothing of parts but that each has a state.
+//! Brute-force reference checker. It tries every order that respects real time, with every subset of the calls of
+//! unknown outcome. It shares only the model with the real search, and keeps one state per part instead of partitioning
+//! the history.
 
 use super::super::history::{End, History, Recorded};
 use super::super::model::Model;
 use std::collections::BTreeMap;
 
-/// Whether any order explains every answer.
+/// Returns whether any order explains every response.
 pub(super) fn has_order<M: Model>(model: &M, history: &History<M>) -> bool {
     let calls: Vec<&Recorded<M>> = history.calls.iter().collect();
     extend(model, &calls, &BTreeMap::new())
 }
 
-/// The state of each part that has been touched.
+/// State of each part that has been accessed.
 type States<'h, M> = BTreeMap<&'h str, <M as Model>::State>;
 
 fn extend<'h, M: Model>(model: &M, waiting: &[&'h Recorded<M>], states: &States<'h, M>) -> bool {
@@ -20,7 +21,7 @@ fn extend<'h, M: Model>(model: &M, waiting: &[&'h Recorded<M>], states: &States<
         _ => None,
     });
     let Some(deadline) = ends.min() else {
-        return true; // Whatever is left may not have happened.
+        return true; // The remaining calls may never have taken effect.
     };
     waiting.iter().enumerate().any(|(place, call)| {
         let answer = match &call.end {

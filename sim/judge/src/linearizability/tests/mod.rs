@@ -1,4 +1,4 @@
-//! Tests of the search for an order.
+//! Tests of the linearizability checker.
 
 mod brute;
 mod small;

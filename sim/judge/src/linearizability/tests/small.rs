@@ -1,4 +1,4 @@
-//! Thousands of small histories, right and wrong ones, judged by the search and by brute force.
+//! Compares the search with brute force on thousands of small random histories, both valid and invalid.
 
 use super::super::history::{History, Pending};
 use super::super::{check, model::Model};
@@ -11,7 +11,7 @@ use crate::random::{Random, thorough};
 use crate::text::Text;
 use crate::verdict::VerdictKind;
 
-/// Draws calls, and answers that may be right.
+/// A model for which random calls and plausible responses can be generated.
 trait Draw: Model {
     fn call(random: &mut Random) -> Self::Call;
     fn answer(call: &Self::Call, random: &mut Random) -> Self::Answer;
@@ -67,7 +67,7 @@ impl Draw for KeyValue {
     }
 }
 
-/// A history of up to seven calls of three clients.
+/// Generates a history of up to seven calls from three clients.
 fn history<M: Draw>(random: &mut Random) -> History<M> {
     let mut history = History::new();
     let mut waiting: [Option<(Pending, M::Answer)>; 3] = [None, None, None];
@@ -81,7 +81,7 @@ fn history<M: Draw>(random: &mut Random) -> History<M> {
                 waiting[client] = Some((pending, answer));
             }
             Some((pending, _)) if random.chance(10) => history.withdraw(pending),
-            // The client has lost its answer, and goes on.
+            // The response is lost, and the client continues.
             Some(_) if random.chance(15) => {}
             Some((pending, answer)) => history.answer(pending, answer),
             None => {}
@@ -97,7 +97,7 @@ fn compare<M: Draw + Default>() {
         let history = history::<M>(&mut Random(seed));
         let kind = check(&model, &history).kind;
         if kind == VerdictKind::Undecided {
-            continue; // No answer at all.
+            continue; // No call has a response.
         }
         let expected = has_order(&model, &history);
         assert_eq!(kind == VerdictKind::Ok, expected, "seed {seed}");

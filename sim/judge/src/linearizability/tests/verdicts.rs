@@ -1,10 +1,10 @@
-//! What a verdict says.
+//! Tests of the content of verdicts.
 
 use super::super::{Budget, History, check, check_within};
 use crate::objects::{Register, RegisterAnswer, RegisterCall};
 use crate::verdict::VerdictKind;
 
-/// Writes of many values, one after the other, each read; then a read of the first value.
+/// Returns a history in which 200 values are written and read in sequence, followed by a stale read of the first value.
 fn long_and_wrong() -> History<Register> {
     let mut history = History::new();
     for value in 0..200 {

@@ -1,4 +1,4 @@
-//! Keys and values with every version of them.
+//! Model of the key-value store, with every version of each key.
 
 mod selection;
 
@@ -12,22 +12,22 @@ use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One version of a key; without a pair it says that the key was deleted.
+/// One version of a key. A version without a pair is a tombstone.
 #[derive(Clone, Debug)]
 struct Version {
     revision: i64,
     pair: Option<Arc<Pair>>,
 }
 
-/// Keys and values. A clone shares what it holds.
+/// The model's multi-version key-value store, with its leases. Clones share their data.
 #[derive(Clone, Debug)]
 pub(crate) struct Keyspace {
     revision: i64,
-    /// Oldest revision that can be read; below 0 as long as nothing was compacted.
+    /// Oldest readable revision. Negative until the first compaction.
     compacted: i64,
     keys: OrdMap<Text, Vector<Version>>,
     pub(super) leases: Leases,
-    /// The fingerprints of all versions of all keys, blended.
+    /// XOR of the fingerprints of all versions of all keys.
     blend: u128,
 }
 
@@ -44,22 +44,23 @@ impl Default for Keyspace {
 }
 
 impl Keyspace {
-    /// Newest revision.
+    /// Returns the current revision.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Oldest revision that can be read; below 0 as long as nothing was compacted.
+    /// Returns the oldest readable revision, which is negative until the first compaction.
     pub(crate) fn compacted(&self) -> i64 {
         self.compacted
     }
 
-    /// Makes a revision the oldest that can be read. The versions below it are kept: what watches were told of them stays right.
+    /// Makes `revision` the oldest readable revision. Older versions are kept, so that past watch events can still be
+    /// checked.
     pub(super) fn compact(&mut self, revision: i64) {
         self.compacted = revision;
     }
 
-    /// A number that two states share if they hold the same versions, and practically never otherwise.
+    /// Returns a hash of the revisions, all key versions and the leases. Collisions are negligible.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut blend = Blend::of("keys");
         blend.number(self.revision.cast_unsigned());
@@ -67,13 +68,13 @@ impl Keyspace {
         self.blend ^ self.leases.fingerprint() ^ blend.finish()
     }
 
-    /// Whether the call can be done.
+    /// Checks the call's preconditions on leases, keys and revisions.
     ///
     /// # Errors
-    /// What stands against a lease, or the lease of a put; then [`Refusal::FutureRevision`] for what is not yet, and
-    /// [`Refusal::Compacted`] for what is no more.
+    /// Returns errors for leases and missing keys first. Then returns [`Refusal::FutureRevision`] for a revision that
+    /// does not exist yet, or [`Refusal::Compacted`] for a compacted one.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
-        // A put by itself is asked for its lease first, one in a transaction for its key.
+        // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
         self.check_each(op, &|op| match op {
             Op::PutWith { key, options, .. }
@@ -100,7 +101,7 @@ impl Keyspace {
         })
     }
 
-    /// Whether `check` holds for the call, or for every one that the transaction would carry out.
+    /// Runs `check` on the call or, for a transaction, on each operation of the branch that would execute.
     fn check_each(
         &self,
         op: &Op,
@@ -123,7 +124,7 @@ impl Keyspace {
         }
     }
 
-    /// Carries out a data call, as one revision if it changes anything.
+    /// Executes a key-value call. Increments the revision once if the call changes anything.
     pub(crate) fn perform(&mut self, op: &Op) -> Reply {
         let mut work = self.begin();
         let mut reply = work.run(op);
@@ -134,7 +135,7 @@ impl Keyspace {
         reply
     }
 
-    /// Answers a call that only reads.
+    /// Returns the response to a read-only call.
     pub(crate) fn look_up(&self, op: &Op) -> Reply {
         let mut reply = match op {
             Op::Get { .. } | Op::GetWith { .. } => self.get(op),
@@ -158,7 +159,7 @@ impl Keyspace {
         reply
     }
 
-    /// The answer to a range, without a header.
+    /// Returns the response to a range read, without a header.
     pub(super) fn get(&self, op: &Op) -> Reply {
         let Op::Get {
             key,
@@ -187,19 +188,20 @@ impl Keyspace {
         }
     }
 
-    /// The newest version of a key, if it exists.
+    /// Returns the latest version of `key`, if the key exists.
     pub(crate) fn pair(&self, key: &str) -> Option<&Pair> {
         self.keys.get(key)?.last()?.pair.as_deref()
     }
 
-    /// The pairs in a range as they were at a revision, in key order.
+    /// Returns the pairs in a range at `revision`, in key order.
     pub(crate) fn pairs(&self, key: &str, range_end: &str, revision: i64) -> Vec<&Pair> {
         let span = Span::new(key, range_end);
         let from = self.keys.range::<_, Text>(Text::from(key)..);
         from.take_while(|(key, _)| !span.ends_before(key))
             .filter_map(|(_, versions)| {
                 let after = versions.binary_search_by(|version| {
-                    // Never equal, so what comes back is where the newer ones begin.
+                    // The comparator never returns `Equal`, so the search returns the position of the first newer
+                    // version.
                     version.revision.cmp(&revision).then(Ordering::Less)
                 });
                 let (Ok(after) | Err(after)) = after;
@@ -208,7 +210,7 @@ impl Keyspace {
             .collect()
     }
 
-    /// Every change of the range's keys from a revision on, in order.
+    /// Returns every change to the range from revision `from` on, in order.
     pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<Change> {
         let span = Span::new(key, range_end);
         let keys = self.keys.range::<_, Text>(Text::from(key)..);
@@ -227,7 +229,7 @@ impl Keyspace {
         changes
     }
 
-    /// Adds a version of a key.
+    /// Adds a version of a key, or a tombstone if `pair` is `None`.
     pub(super) fn write(&mut self, key: &Text, revision: i64, pair: Option<Pair>) {
         let mut blend = Blend::of("version");
         blend.text(key);
@@ -238,7 +240,7 @@ impl Keyspace {
             blend.number(pair.version.cast_unsigned());
         }
         self.blend ^= blend.finish();
-        self.leases.attach(key, 0); // Whoever puts it with a lease says so next.
+        self.leases.attach(key, 0); // A put with a lease attaches the key again afterwards.
         let pair = pair.map(Arc::new);
         let versions = self.keys.entry(key.clone()).or_default();
         versions.push_back(Version { revision, pair });

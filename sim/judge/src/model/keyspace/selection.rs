@@ -1,11 +1,12 @@
-//! Reads that filter and sort.
+//! Range reads with filters and sorting, and the lookup of a queue's first key.
 
 use super::Keyspace;
 use crate::record::{GetOptions, Op, Pair, Reply, SortBy};
 use crate::text::Text;
 
 impl Keyspace {
-    /// The answer to a range with options, without a header. Its count is that of the whole range.
+    /// Returns the response to a range read with options, without a header. Its count covers the whole range, before
+    /// filters and limit.
     pub(super) fn select(&self, op: &Op) -> Reply {
         let Op::GetWith {
             key,
@@ -53,12 +54,12 @@ impl Keyspace {
         }
     }
 
-    /// The key that has the turn in the queue of a lock or an election: the one that was created first.
+    /// Returns the key that holds the lock or leads the election `name`: the one in its queue that was created first.
     pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
         self.holder_at(name, i64::MAX)
     }
 
-    /// The same at a revision.
+    /// Returns the key that held the lock or led the election `name` at `revision`.
     pub(crate) fn holder_at(&self, name: &str, revision: i64) -> Option<&Pair> {
         let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), revision);
         queue.into_iter().min_by_key(|pair| pair.create_revision)

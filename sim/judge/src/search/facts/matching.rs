@@ -1,5 +1,5 @@
-//! Whether the writes that nobody saw and the revisions that nobody is known to have made can belong together: a matching
-//! of the two, by what was seen of each key.
+//! Checks that the unobserved writes can be matched to the revisions that no known call created, given the observations
+//! of each key.
 
 use super::{Facts, Known};
 use crate::model::Keyspace;
@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
-/// Revisions after `low` and up to `high`, and the unknown writes to one key among them.
+/// The revisions after `low`, up to and including `high`, with the unobserved writes to one key among them.
 #[derive(Clone, Copy, Debug)]
 struct Stretch {
     low: i64,
@@ -16,14 +16,14 @@ struct Stretch {
     unknown: Unknown,
 }
 
-/// Unknown writes to a key.
+/// Number of unobserved writes to a key within an interval of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unknown {
-    /// Puts, as the versions tell.
+    /// Exactly this many puts, as the key's versions show.
     Exactly(i64),
-    /// A deletion, and whatever it deleted.
+    /// At least a deletion, possibly with further writes.
     AtLeastOne,
-    /// Whatever was written was deleted, or not seen.
+    /// Any number of writes, because their results were deleted or never observed.
     Any,
 }
 
@@ -38,7 +38,7 @@ impl Unknown {
 }
 
 impl Known<'_> {
-    /// Whether a known call may have deleted the key after the first revision and up to the last.
+    /// Returns whether a known call may have deleted the key after revision `first`, up to and including `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
         first < last
             && self
@@ -48,7 +48,7 @@ impl Known<'_> {
                 .is_some()
     }
 
-    /// How many of the revisions after the first and up to the last are puts of known calls.
+    /// Counts the puts of the key by known calls after revision `first`, up to and including `last`.
     fn puts_between(&self, first: i64, last: i64) -> i64 {
         if first >= last {
             return 0;
@@ -58,12 +58,11 @@ impl Known<'_> {
     }
 }
 
-/// How many revisions ahead writes are matched.
+/// Number of revisions ahead of the current one for which writes are matched.
 const AHEAD: i64 = 300;
 
 impl Facts<'_> {
-    /// Whether the revisions that nobody is known to have made and the writes that nobody saw can be matched: each such
-    /// write must have one of these revisions, and each of these revisions must be some write's.
+    /// Returns whether the unobserved writes can be matched one-to-one to the revisions that no known call created.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
         if self.is_blurred {
             return true;
@@ -76,12 +75,13 @@ impl Facts<'_> {
             }
         }
         stretches.sort_unstable_by_key(|stretch| stretch.low);
-        // Two one-sided matchings make a two-sided one (Mendelsohn and Dulmage), so each side is looked at alone.
+        // If each side can be fully matched, both can be at once (Mendelsohn and Dulmage), so the sides are checked
+        // separately.
         self.have_revisions(from, &stretches) && self.have_writes(from, &stretches)
     }
 
-    /// Cuts what is known of a key after a revision into stretches of revisions, each with the unknown writes in it; says
-    /// whether the key can come to all that was seen of it.
+    /// Splits a key's observations after revision `from` into intervals with their unobserved writes, and appends these
+    /// to `to`. Returns whether the key can reach all of its observed states.
     fn cut(
         &self,
         known: &Known<'_>,
@@ -96,7 +96,7 @@ impl Facts<'_> {
         };
         let (mut last, mut low) = (pair, from);
         for (at, seen) in known.seen.range(from..from.saturating_add(AHEAD)) {
-            // What was there must have gone before this one came.
+            // A pair that existed before must have been deleted within the interval.
             let goes = |low: i64, high: i64| match last {
                 Some(_) if !known.is_deleted(low, high) => Unknown::AtLeastOne,
                 _ => Unknown::Any,
@@ -104,7 +104,7 @@ impl Facts<'_> {
             match (last, seen) {
                 (_, None) => push(low, *at, goes(low, *at)),
                 (Some(last), Some(seen)) if last.create_revision == seen.create_revision => {
-                    // Nothing was written between the pair that was seen and when that was.
+                    // The key was not written between the observed pair's mod revision and the observation.
                     let missing = self.missing(known, last, seen);
                     if missing < 0 || seen.mod_revision < last.mod_revision {
                         return false;
@@ -114,7 +114,7 @@ impl Facts<'_> {
                 (_, Some(seen)) => {
                     let born = seen.create_revision;
                     if born <= low {
-                        return false; // Too late for it.
+                        return false; // The pair would have had to be created earlier.
                     }
                     push(
                         low,
@@ -141,8 +141,8 @@ impl Facts<'_> {
         true
     }
 
-    /// Whether every write that must have come can have a revision of its own. What must be done first is done first, which
-    /// is as good as any other way (Jackson's rule).
+    /// Returns whether every necessary write can get its own revision. Assigning by earliest deadline first is optimal
+    /// (Jackson's rule).
     fn have_revisions(&self, from: i64, stretches: &[Stretch]) -> bool {
         let needed = |stretch: &&Stretch| stretch.unknown.at_least() > 0;
         let mut waiting = stretches.iter().filter(needed).peekable();
@@ -171,7 +171,7 @@ impl Facts<'_> {
         }
     }
 
-    /// The first revision after this one that nobody is known to have made.
+    /// Returns the first revision after `revision` that no known call created.
     fn unmade_after(&self, revision: i64) -> i64 {
         let mut next = revision.saturating_add(1);
         let from = self.writes.partition_point(|made| *made < next);
@@ -184,7 +184,8 @@ impl Facts<'_> {
         next
     }
 
-    /// Whether every revision up to the last that is known, and that no known call made, can be some unknown write's.
+    /// Returns whether every revision that no known call created, up to the last known one, can be assigned to an
+    /// unobserved write.
     fn have_writes(&self, from: i64, stretches: &[Stretch]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
         let last = last.min(from.saturating_add(AHEAD));
@@ -208,7 +209,8 @@ impl Facts<'_> {
                     }
                 }
             }
-            // Where any write may be, one is; else the one that can wait least.
+            // An interval that allows any number of writes covers the revision. Otherwise, use the write with the
+            // earliest deadline.
             if slot <= any_until {
                 continue;
             }

@@ -1,6 +1,8 @@
-//! What answers tell of keys at revisions other than the one at hand. A pair names the revision that wrote it, so one read
-//! tells where a write stands whose own answer was lost, and where nothing can have been written to a key. All of it
-//! follows from the answers of calls that must have a place; a search that heeds it meets contradictions early.
+//! Infers from responses what each key must have held at each revision.
+//!
+//! A returned pair includes the revision that wrote it. One read can therefore locate a write whose own response was
+//! lost, and rule out writes to the key at other revisions. All facts come from the responses of required calls. They
+//! let the search detect contradictions early.
 
 mod matching;
 
@@ -10,52 +12,53 @@ use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The key-value revision that a call's answer tells.
+/// Position of a call among the key-value revisions, derived from its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct At {
-    /// Revision of the state in which it was decided.
+    /// Revision of the state in which the call was decided.
     pub(super) revision: i64,
-    /// Whether it made the next one.
+    /// Whether the call created the next revision.
     pub(super) writes: bool,
 }
 
-/// What is known of one key.
+/// Observations of one key.
 #[derive(Debug, Default)]
 struct Known<'h> {
-    /// By revision: the pair that a read found in the state of that revision, or none.
+    /// The pair that a read found at each revision, or `None` if the key was absent.
     seen: BTreeMap<i64, Option<&'h Pair>>,
-    /// Revisions that puts of required calls made.
+    /// Revisions at which required calls put the key.
     puts: BTreeSet<i64>,
-    /// The same of deletions that reach the key.
+    /// Revisions at which required calls deleted a range that contains the key.
     deletes: BTreeSet<i64>,
 }
 
-/// What is known of all keys.
+/// Facts about all keys, derived from the responses of required calls.
 #[derive(Debug, Default)]
 pub(super) struct Facts<'h> {
     keys: BTreeMap<&'h str, Known<'h>>,
-    /// Revisions that required calls made, in order.
+    /// Revisions that required calls created, in ascending order.
     writes: Vec<i64>,
-    /// Those calls, by revision.
+    /// The required call that created each revision.
     writers: BTreeMap<i64, usize>,
-    /// Whether a call of unknown outcome may write several keys at once, so that revisions and writes are not one to one.
+    /// Whether a call of unknown outcome may write several keys at once, so that writes do not map one-to-one to
+    /// revisions.
     is_blurred: bool,
-    /// By revision: the pairs that it wrote, as far as they were seen.
+    /// The observed pairs that each revision wrote.
     wrote: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
 }
 
-/// How much an unknown write is needed.
+/// Priority with which the search tries a write of unknown outcome. Smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
-    /// What was seen at this revision shows that something like it came before.
+    /// An observation at this revision requires such a write before it.
     By(i64),
-    /// Whatever it does, nobody saw.
+    /// No observation depends on the write.
     Nobody,
-    /// Another one would have to take it back.
+    /// Another write would have to undo this one.
     Harm,
 }
 
-/// A pair that somebody saw and nobody can have written.
+/// A pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
 pub(super) struct Orphan {
     pub(super) revision: i64,
@@ -63,7 +66,8 @@ pub(super) struct Orphan {
 }
 
 impl<'h> Facts<'h> {
-    /// Collects what the answers of the required calls tell; `at` says where each stands.
+    /// Collects the facts from the responses of the required calls. `at` holds each call's position among the
+    /// revisions.
     pub(super) fn of(
         calls: &[Call<'h>],
         required: &[usize],
@@ -159,7 +163,7 @@ impl<'h> Facts<'h> {
                     failure
                 };
                 let each = branch.iter().zip(&reply.responses);
-                // What reads after a write sees that.
+                // Use only the reads before the first write, because later reads see the transaction's own changes.
                 for (op, reply) in each.take_while(|(op, _)| matches!(op, Op::Get { .. })) {
                     self.take(op, reply, at);
                 }
@@ -190,7 +194,7 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Takes note that the call may have deleted what its ranges hold.
+    /// Records that the operation may have deleted the keys in its ranges.
     fn note_deletes(&mut self, op: &Op, at: At) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
@@ -214,7 +218,7 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Takes over what is now known of calls of unknown outcome: which revision each made.
+    /// Records the revisions that calls of unknown outcome have been shown to create.
     pub(super) fn adopt(&mut self, calls: &[Call<'h>], pinned: &BTreeMap<usize, i64>) {
         for (id, revision) in pinned {
             self.writes.push(*revision);
@@ -226,7 +230,7 @@ impl<'h> Facts<'h> {
         self.writes.sort_unstable();
     }
 
-    /// Takes note of the content of a range in the state of a revision.
+    /// Records the contents of a key range at a revision.
     fn see(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
         let span = Span::new(key, range_end);
         for (name, known) in self
@@ -241,8 +245,8 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Whether the keys that `op` wrote fit to everything that was seen later: `after` is the state of the revision that
-    /// it made.
+    /// Returns whether the keys that `op` wrote are consistent with all later observations. `after` is the state at the
+    /// revision that `op` created.
     pub(super) fn allow(&self, op: &Op, after: &Keyspace) -> bool {
         let revision = after.revision();
         let made = self.wrote.get(&revision).into_iter().flatten();
@@ -269,7 +273,7 @@ impl<'h> Facts<'h> {
         fits
     }
 
-    /// Whether a key that the revision wrote can come to what was seen of it next.
+    /// Returns whether a key that was written or deleted at `revision` can reach its next observed state.
     fn fits(&self, known: &Known<'_>, written: Option<&Pair>, revision: i64) -> bool {
         let Some((_, Some(seen))) = known.seen.range(revision..).next() else {
             return true;
@@ -279,7 +283,7 @@ impl<'h> Facts<'h> {
                 && (seen.mod_revision > revision || written == Some(*seen));
         }
         let Some(written) = written else {
-            return false; // Deleted here, and yet of an older creation.
+            return false; // The key is deleted here, but is later seen with an earlier create revision.
         };
         let missing = self.missing(known, written, seen);
         written.create_revision == seen.create_revision
@@ -287,7 +291,8 @@ impl<'h> Facts<'h> {
             && missing <= self.unmade(revision, seen.mod_revision)
     }
 
-    /// Puts of unknown calls between a pair and what was seen of its key next.
+    /// Returns the number of puts by calls of unknown outcome that must lie between `pair` and the key's next
+    /// observation.
     fn missing(&self, known: &Known<'_>, pair: &Pair, seen: &Pair) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
@@ -302,7 +307,7 @@ impl<'h> Facts<'h> {
             .saturating_sub(by_known)
     }
 
-    /// Revisions after the first and up to the last that no required call made.
+    /// Counts the revisions after `first`, up to and including `last`, that no required call created.
     fn unmade(&self, first: i64, last: i64) -> i64 {
         let upto = |revision: i64| self.writes.partition_point(|made| *made <= revision);
         let made = upto(last) - upto(first);
@@ -310,7 +315,7 @@ impl<'h> Facts<'h> {
             .saturating_sub(i64::try_from(made).unwrap_or(0))
     }
 
-    /// How much an unknown write is needed in this state; less is sooner.
+    /// Returns the priority of a write of unknown outcome in this state. Smaller values are tried first.
     pub(super) fn need(&self, op: &Op, state: &Keyspace) -> Need {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
             return Need::Nobody;
@@ -330,19 +335,19 @@ impl<'h> Facts<'h> {
                 }
                 Need::Nobody
             }
-            // What is there now must go before that.
+            // The current pair must be deleted before the next observation.
             (Some(_), _) if !is_put => Need::By(*at),
-            // What comes now must go again.
+            // A pair that is put now would have to be deleted again.
             (None, _) if is_put => Need::Harm,
             _ => Need::Nobody,
         }
     }
 
-    /// What is known of calls of unknown outcome, because somebody saw the pair that one of them must have written: the
-    /// revision that it made, if only one can have.
+    /// Finds the calls of unknown outcome that are the only possible writer of an observed pair, and returns the
+    /// revision that each one created.
     ///
     /// # Errors
-    /// A pair that nobody can have written.
+    /// Returns an observed pair that no call can have written.
     pub(super) fn pin(
         &self,
         calls: &[Call<'_>],
@@ -369,10 +374,10 @@ impl<'h> Facts<'h> {
             let mut able = optional.iter().copied().filter(can_have);
             match (able.next(), able.next()) {
                 (None, _) => return Err(orphan),
-                // Which branch a transaction took, and so what else it wrote, nobody knows.
+                // Only puts are pinned. A transaction's branch is unknown, and so are its other writes.
                 (Some(id), None) if matches!(calls[id].op, Op::Put { .. }) => {
                     if pinned.insert(id, *revision).is_some() {
-                        return Err(orphan); // It cannot have written both.
+                        return Err(orphan); // One put cannot create two revisions.
                     }
                 }
                 (Some(_), _) => {}
@@ -382,7 +387,7 @@ impl<'h> Facts<'h> {
     }
 }
 
-/// Calls back with every range that the call may write.
+/// Calls `each` with every key range that the operation may write.
 fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
     match op {
         Op::Put { key, .. } => each(key, ""),
@@ -398,7 +403,7 @@ fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
     }
 }
 
-/// Whether the call can write more than one key.
+/// Returns whether the operation can write more than one key.
 fn writes_several(op: &Op) -> bool {
     let mut written = BTreeSet::new();
     let mut is_range = false;
@@ -409,7 +414,7 @@ fn writes_several(op: &Op) -> bool {
     is_range || written.len() > 1
 }
 
-/// Whether the call can write this value to this key.
+/// Returns whether the operation can write `value` to `key`.
 fn may_write(op: &Op, key: &str, value: &str) -> bool {
     match op {
         Op::Put {

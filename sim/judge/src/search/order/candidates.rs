@@ -1,18 +1,18 @@
-//! Which calls may come next, the most promising last.
+//! Selects and ranks the calls that may be placed next. The most promising candidate comes last.
 
 use super::super::state::{State, Step};
 use super::{AHEAD, Found, Search};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// How often, in a hundred places, a search with luck tries calls that may have happened before those that must have.
+/// Percentage of choice points at which a randomised search tries optional calls before required ones.
 const EAGER: u64 = 3;
 
-/// How often, in a hundred pairs, it takes two such calls in the opposite order.
+/// Percentage of adjacent optional candidates that a randomised search swaps.
 const SWAPPED: u64 = 20;
 
 impl Search<'_, '_, '_, '_> {
-    /// Calls to try here first, and whether the optional ones are among them.
+    /// Returns the first candidates to try in this state, and whether they include the optional calls.
     pub(super) fn candidates(&mut self, state: &State) -> (Vec<(usize, bool, State)>, bool) {
         let mut found = self.next_required(state);
         let widened = self.is_lucky(EAGER);
@@ -22,7 +22,7 @@ impl Search<'_, '_, '_, '_> {
         (found, widened)
     }
 
-    /// Required calls that may come next and change the state, the most urgent last.
+    /// Returns the required calls that may come next, with the earliest deadline last.
     fn next_required(&mut self, state: &State) -> Vec<(usize, bool, State)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -36,7 +36,7 @@ impl Search<'_, '_, '_, '_> {
                 Step::New(after) if self.permits(id, state, &after) => {
                     found.push((id, true, after));
                 }
-                // It can stand here and do nothing.
+                // The call is valid here without changing the state.
                 Step::Same if !self.must_change(id) => found.push((id, false, state.clone())),
                 _ => {}
             }
@@ -45,8 +45,8 @@ impl Search<'_, '_, '_, '_> {
         found
     }
 
-    /// Optional calls that may come next, the most useful last: those that make way for the most urgent call, and of
-    /// these what will be needed soonest.
+    /// Returns the optional calls that may come next, with the most useful last. Calls that make the most urgent
+    /// required call valid rank highest, followed by those that are needed soonest.
     pub(super) fn next_optional(&mut self, state: &State) -> Vec<(usize, bool, State)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -81,7 +81,8 @@ impl Search<'_, '_, '_, '_> {
             .collect()
     }
 
-    /// The optional calls that some order of each user's part makes use of from here on, and by which event.
+    /// Finds an order for each slice from this state. Returns the optional calls that those orders use, each with the
+    /// event by which it is needed.
     fn wanted(&mut self, state: &State) -> BTreeMap<usize, usize> {
         let mut wanted = BTreeMap::new();
         let until = self.deadline().saturating_add(AHEAD);
@@ -101,7 +102,7 @@ impl Search<'_, '_, '_, '_> {
         wanted
     }
 
-    /// Whether a search with luck deviates from what is best on the whole.
+    /// Returns true with the given percentage in a randomised search, and always false otherwise.
     fn is_lucky(&mut self, percent: u64) -> bool {
         self.luck.as_mut().is_some_and(|luck| luck.chance(percent))
     }

@@ -1,17 +1,17 @@
-//! The search for an order: depth first, with what need not be tried left out, and what has been tried remembered.
+//! Depth-first search for an order of the calls, with pruning and memoisation.
 //!
-//! Left out, and why that loses no order:
-//! - A call that must have a place, may stand here and changes nothing is put here at once: taking it out of any order and
-//!   putting it here leaves every other call as it was.
-//! - The same holds for the write that makes the next revision once every reader of this one has its place, because
-//!   revisions keep other writes and reads away, and nothing else looks at keys; and for a login while nothing that could
-//!   still come before its end would move its user's epoch.
-//! - A call of unknown outcome is tried only where it changes something, after its earlier twin, and not at a revision
-//!   that another call is known to have made.
-//! - A state that was reached before with the same calls and no more of the optional ones gives nothing new.
+//! The pruning rules, and why they lose no valid order:
+//! - A required call that is valid in the current state and changes nothing is placed immediately. Moving it here from
+//!   anywhere in a valid order affects no other call.
+//! - The write of the next revision is placed immediately once all readers of the current revision are placed.
+//!   Revisions exclude all other writes and reads, and no other call depends on keys.
+//! - A login is placed immediately if no call that could still precede its return would change its user's epoch.
+//! - An optional call is tried only where it changes the state, only after an identical earlier one, and never at a
+//!   revision that another call is known to have created.
+//! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
 //!
-//! The path is a list of frames, so that no history is too long for the stack. The file is long because the path, what waits
-//! for a place and the look ahead into the parts read each other at every step.
+//! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack. The file is long
+//! because the stack, the unplaced calls and the lookahead into slices depend on each other at every step.
 
 mod candidates;
 mod placing;
@@ -24,74 +24,76 @@ use crate::random::Random;
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a search came to.
+/// Result of a single search for an order.
 #[derive(Debug)]
 pub(super) enum Found {
-    /// These calls in this order explain every answer.
+    /// This order of the calls explains every response.
     Order(Vec<usize>),
-    /// There is no order; this is the longest beginning of one.
+    /// No valid order exists. Holds the longest valid prefix.
     Nothing(Vec<usize>),
-    /// Not settled; the same.
+    /// The budget ran out. Holds the longest valid prefix found so far.
     OverBudget(Vec<usize>),
 }
 
-/// Most steps of one look at a user's part; a part that needs more is taken to have an order.
+/// Maximum number of steps of one lookahead into a slice. A slice that needs more is assumed to have an order.
 const PART_STEPS: u64 = 20_000;
 
-/// How many of the parts that failed last are looked at again when the search goes back.
+/// Number of most recently failed slices that are checked again when the search backtracks.
 const DOUBTFUL: usize = 6;
 
-/// How many events ahead it is looked for what will be needed.
+/// Number of events beyond the current deadline that a lookahead covers.
 const AHEAD: usize = 400;
 
-/// Sets of optional calls remembered for each state; more are not worth comparing.
+/// Maximum number of sets of optional calls memoised per state. Comparing more is not worth the time.
 const SETS_MAX: usize = 16;
 
-/// A place on the path with alternatives.
+/// A choice point on the search stack.
 struct Frame {
     state: State,
-    /// Calls placed when it was reached.
+    /// Number of calls that had been placed when this point was reached.
     length: usize,
-    /// Alternatives that are left, best last: the call, whether it changes anything, and the state after it.
+    /// Untried candidates, best last: the call, whether it changes the state, and the resulting state.
     left: Vec<(usize, bool, State)>,
-    /// Whether the optional calls have been looked at.
+    /// Whether the optional calls have been added to the candidates.
     widened: bool,
 }
 
-/// A search under way.
+/// State of one depth-first search for an order of the calls.
 pub(super) struct Search<'p, 'g, 'c, 'h> {
     problem: &'p Problem<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
-    /// Unplaced required and optional calls, as lists: the call after each, and before each.
+    /// Unplaced required calls. `optional` holds the unplaced optional calls.
     required: List,
     optional: List,
-    /// Ends of the unplaced required calls.
+    /// Deadline and index of each unplaced required call.
     ends: BTreeSet<(usize, usize)>,
-    /// Unplaced required calls that look at each revision without making the next.
+    /// For each revision, the number of unplaced required calls that read it without creating the next one.
     readers: BTreeMap<i64, u32>,
-    /// The required call that makes the revision after each.
+    /// For each revision, the unplaced required call that creates the next one.
     writers: BTreeMap<i64, usize>,
-    /// In a part: unplaced required calls at each place among the revisions.
+    /// In a slice, the number of unplaced required calls at each position among the revisions.
     ranks: BTreeMap<(i64, bool), u32>,
-    /// Unplaced required calls at each auth revision.
+    /// For each auth revision, the number of unplaced probes that returned it. A probe is a successful AuthStatus call.
     probes: BTreeMap<u64, u32>,
-    /// Unplaced required calls that were told that a revision is yet to come.
+    /// Number of unplaced required calls that failed with a future-revision error.
     early: u32,
-    /// Auth changes that certainly come before each unplaced probe and still wait: by the probe, with its auth revision.
+    /// For each unplaced probe, the auth revision that it returned and the number of unplaced auth changes that must
+    /// precede it.
     due: BTreeMap<usize, (u64, u64)>,
-    /// In a part: how many auth changes that nobody reckons with fit in before each probe, and how many have been made.
+    /// In a slice, the number of extra auth changes that fit before each probe, besides those known to precede it.
+    /// `uses` counts the extra changes made so far.
     room: BTreeMap<usize, u64>,
     uses: u64,
-    /// Of each placed call, whether it is one of these.
+    /// For each placed call, whether it was an extra auth change that is counted in `uses`.
     spent: Vec<bool>,
-    /// What concerns each user, to be looked at after each step that touches it.
+    /// The problems of all slices. A slice is checked again after each step that affects it.
     parts: &'p [Problem<'g, 'c, 'h>],
-    /// The numbers of the parts, in the order in which they are looked at.
+    /// Indices of the slices, in the order in which they are checked.
     ranking: Vec<usize>,
-    /// For each login: the calls that may move its user's epoch before its end.
+    /// For each login, the concurrent calls that may change its user's epoch.
     movers: BTreeMap<usize, Vec<usize>>,
-    /// Which required calls are placed, as a hash, and which optional ones, as a set.
+    /// Hash of the set of placed required calls. `used` is the bit set of the placed optional calls.
     placed_blend: u128,
     used: Vec<u64>,
     memory: BTreeMap<u128, Vec<Box<[u64]>>>,
@@ -99,12 +101,12 @@ pub(super) struct Search<'p, 'g, 'c, 'h> {
     budget: Budget,
     best: Vec<usize>,
     best_required: usize,
-    /// What varies the order in which alternatives are tried; nothing, for the order that is best on the whole.
+    /// Random source that perturbs the order of candidates, or `None` to use the heuristic order.
     luck: Option<Random>,
 }
 
 impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
-    /// A search that has not begun.
+    /// Creates a search without running it. `parts` are the slices used for lookahead, and may be empty.
     pub(super) fn new(
         problem: &'p Problem<'g, 'c, 'h>,
         parts: &'p [Problem<'g, 'c, 'h>],
@@ -139,7 +141,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
             best_required: 0,
             luck: None,
         };
-        // Probes last: they count what waits before them.
+        // Register the probes last, because each one counts the unplaced auth changes before it.
         let (probes, others): (Vec<usize>, Vec<usize>) = problem
             .required
             .iter()
@@ -151,7 +153,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         search
     }
 
-    /// Searches for the rest of an order of a user's part, from this state on, as far as the calls that end by an event.
+    /// Searches for an order of a slice's unplaced calls, starting from `state` and covering the calls that end by the
+    /// event `until`.
     fn search_rest(&mut self, part: &Problem<'g, 'c, 'h>, state: &State, until: usize) -> Found {
         let rest = part.rest(&self.placed, until);
         let budget = Budget {
@@ -172,8 +175,10 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         found
     }
 
-    /// Whether every user's part still has an order from here on: to the end, if the call touches it, and for some way if
-    /// the call only takes room that others may need.
+    /// Returns whether every slice still has an order after the call `id` is placed.
+    ///
+    /// A slice that the call affects is searched to its end. If the call only uses up an auth revision that other calls
+    /// may need, the slices are searched for a limited distance.
     fn leaves_hope(&mut self, id: usize, state: &State) -> bool {
         let op = self.problem.call(id).op;
         let takes_room = self.optional.holds(id) && uses_up(op);
@@ -192,7 +197,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
                 continue;
             };
             if matches!(self.search_rest(part, state, until), Found::Nothing(_)) {
-                // What fails is likely to fail again, so it is asked first.
+                // A slice that has failed is likely to fail again, so move it to the front.
                 self.ranking[..=rank].rotate_right(1);
                 return false;
             }
@@ -200,18 +205,18 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         true
     }
 
-    /// The same search with alternatives tried in an order of its own.
+    /// Makes the search try candidates in a random order seeded by `attempt`. Attempt 0 keeps the heuristic order.
     pub(super) fn varied(mut self, attempt: u64) -> Self {
         self.luck = (attempt > 0).then_some(Random(attempt));
         self
     }
 
-    /// Steps taken so far.
+    /// Returns the number of steps taken so far.
     pub(super) fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// Searches.
+    /// Runs the search until it has a result or exhausts its budget.
     pub(super) fn run(&mut self) -> Found {
         self.run_from(State::default())
     }
@@ -259,7 +264,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Drops the frames from which, whatever alternatives they have left, one of the parts that failed lately has no order.
+    /// Pops frames while one of the recently failed slices has no order from their state, whatever candidates they have
+    /// left.
     fn jump_back(&mut self, frames: &mut Vec<Frame>) {
         while let Some(frame) = frames.last() {
             self.back_to(frame.length);
@@ -280,7 +286,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Walks along an order that is known to be right, and says where the search would not have gone along it.
+    /// Replays an order that is known to be valid. Returns an error at the first step that the search would have
+    /// pruned.
     #[cfg(test)]
     pub(super) fn follow(&mut self, order: &[usize]) -> Result<(), String> {
         let mut state = State::default();
@@ -299,7 +306,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
                 }
                 Step::Same if is_required => (false, state.clone()),
                 Step::Wrong | Step::Same => continue,
-                // Behind the last revision that anybody saw, lost writes are left out.
+                // The search omits lost writes after the last observed revision.
                 Step::New(after) if !is_required && self.is_unseen(&state, &after) => continue,
                 Step::New(after) if self.permits(id, &state, &after) => (true, after),
                 Step::New(_) => return Err(format!("not permitted: {:?}", self.problem.call(id))),
@@ -316,7 +323,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         Ok(())
     }
 
-    /// The first call that waits and is exactly like this one, if its answer is lost.
+    /// For a call of unknown outcome, returns the first identical unplaced call. Otherwise returns `id`.
     #[cfg(test)]
     fn first_like(&self, id: usize) -> usize {
         let call = self.problem.call(id);
@@ -350,7 +357,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Before which event the next call must stand.
+    /// Returns the event before which the next call must be placed.
     fn deadline(&self) -> usize {
         self.ends.first().map_or(usize::MAX, |(end, _)| *end)
     }
@@ -365,7 +372,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Places every call that can stand here and need not stand anywhere else.
+    /// Places every required call that is valid here and cannot be needed at a later position. Returns the resulting
+    /// state.
     fn settle(&mut self, mut state: State) -> State {
         let mut moved = true;
         while moved {
@@ -399,8 +407,10 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         state
     }
 
-    /// Whether the call, although it changes nothing here, may change something elsewhere. What a call to keys changes is
-    /// told by its answer, and others fail where they have nothing to do.
+    /// Returns whether a call that changes nothing here could change the state at another position.
+    ///
+    /// Most calls cannot: the response of a key-value call shows what it changed, and other calls fail if they have
+    /// nothing to change.
     fn may_matter_later(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         let depends = matches!(
@@ -411,7 +421,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         (depends && !is_refused) || self.must_change(id)
     }
 
-    /// Whether the call is known to have changed something that the scope knows.
+    /// Returns whether the call is known to have changed state that the scope tracks.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
             Scope::Whole => true,
@@ -420,7 +430,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         knows && self.required.holds(id) && self.problem.is_certain(id)
     }
 
-    /// A cheap look before a step.
+    /// Returns whether the call's predecessors and revision allow it to come next. This is a cheap filter before a full
+    /// step.
     fn may_be_next(&self, id: usize, state: &State) -> bool {
         let waits = |other: &usize| self.required.holds(*other) && !self.placed[*other];
         if self.problem.behind(id).iter().any(waits) {
@@ -428,7 +439,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
         match (self.problem.scope, self.problem.at(id)) {
             (Scope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
-            // A part counts no revisions, but keeps to their order.
+            // A slice does not track revision numbers, but it respects their order.
             (Scope::Part(_), Some(at)) => {
                 let first = self.ranks.first_key_value();
                 first.is_none_or(|(first, _)| *first >= (at.revision, at.writes))
@@ -437,10 +448,11 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Whether the step leaves nobody behind who needs the state before it.
+    /// Returns whether the transition keeps all unplaced calls satisfiable, so that none of them still needs the state
+    /// `before`.
     fn permits(&self, id: usize, before: &State, after: &State) -> bool {
         if matches!(self.problem.scope, Scope::Part(_)) {
-            return self.has_room(id); // Its revisions are not the cluster's.
+            return self.has_room(id); // A slice's revisions differ from the cluster's.
         }
         let revision = before.model.kv_revision();
         if after.model.kv_revision() != revision {
@@ -461,7 +473,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
             let last = self.readers.last_key_value().map(|(last, _)| *last);
             let last_write = self.writers.last_key_value().map(|(last, _)| *last);
             if !is_known && last.max(last_write) <= Some(revision) {
-                return false; // Nobody would see it.
+                return false; // No call would observe the write.
             }
         }
         let revision = before.model.accounts().revision();
@@ -478,7 +490,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
             })
     }
 
-    /// Whether one more such auth change can come before every probe that waits.
+    /// Returns whether the call, if it is an extra auth change, still fits before every unplaced probe.
     fn has_room(&self, id: usize) -> bool {
         if !self.would_spend(id) {
             return true;
@@ -487,7 +499,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         waiting.all(|(_, room)| self.uses < *room)
     }
 
-    /// Whether a call that changes the state may just as well stand here as later.
+    /// Returns whether a state-changing call can be placed here without losing any order in which it comes later.
     fn is_free(&self, id: usize, before: &State, after: &State) -> bool {
         if after.model.kv_revision() != before.model.kv_revision() {
             return self.early == 0;
@@ -496,7 +508,8 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))
     }
 
-    /// Whether nothing as good as this state has been reached before; from now on it has.
+    /// Memoises the state. Returns `false` if it was reached before with the same required calls and a subset of the
+    /// optional ones.
     fn is_new(&mut self, state: &State) -> bool {
         let key = self.placed_blend ^ state.fingerprint(self.problem.scope);
         let sets = self.memory.entry(key).or_default();
@@ -515,7 +528,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
     }
 }
 
-/// Whether the call, once accepted, adds one to the auth revision whatever the state.
+/// Returns whether the operation increments the auth revision whenever it succeeds.
 fn always_counts(op: &Op) -> bool {
     matches!(
         op,
@@ -530,7 +543,7 @@ fn always_counts(op: &Op) -> bool {
     )
 }
 
-/// Whether the call, if it changes anything, adds one to the auth revision.
+/// Returns whether the operation increments the auth revision whenever it changes the state.
 fn uses_up(op: &Op) -> bool {
     always_counts(op) || matches!(op, Op::GrantRole { .. } | Op::AuthDisable {})
 }

@@ -1,5 +1,4 @@
-//! Which calls have their place and which still wait, with what that says about the rest: kept up as calls are placed and
-//! taken back.
+//! Tracks which calls are placed, and updates the derived counters as the search places calls and backtracks.
 
 use super::super::calls::Told;
 use super::super::state::Scope;
@@ -9,7 +8,7 @@ use crate::record::{Op, Reply};
 use std::collections::BTreeMap;
 
 impl Search<'_, '_, '_, '_> {
-    /// Gives the call its place, where it changes the state or not.
+    /// Appends a call to the order. `changes` is whether the call changes the state at this position.
     pub(super) fn place(&mut self, id: usize, changes: bool) {
         let spends = changes && self.would_spend(id);
         self.placed[id] = true;
@@ -25,7 +24,7 @@ impl Search<'_, '_, '_, '_> {
         }
     }
 
-    /// Takes back everything that was placed after the first `length` calls.
+    /// Removes all calls after the first `length` from the order.
     pub(super) fn back_to(&mut self, length: usize) {
         while self.order.len() > length {
             let Some(id) = self.order.pop() else { return };
@@ -41,7 +40,7 @@ impl Search<'_, '_, '_, '_> {
         }
     }
 
-    /// Takes note that a required call waits for its place, or has it.
+    /// Updates the counters when a required call becomes unplaced (`waits` is true) or placed.
     pub(super) fn expect(&mut self, id: usize, waits: bool) {
         let mut blend = Blend::of("placed");
         blend.number(id as u64);
@@ -92,18 +91,19 @@ impl Search<'_, '_, '_, '_> {
         }
     }
 
-    /// Whether the call, if it changes anything, adds one to the auth revision that nobody has reckoned with.
+    /// Returns whether the call, if it changes the state, increments the auth revision beyond the changes that are
+    /// already accounted for.
     pub(super) fn would_spend(&self, id: usize) -> bool {
         uses_up(self.problem.call(id).op) && (self.optional.holds(id) || !self.counts(id))
     }
 
-    /// Whether the call, once accepted, adds one to the auth revision wherever it stands.
+    /// Returns whether the call increments the auth revision at any position where it succeeds.
     pub(super) fn counts(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         always_counts(op) || (self.problem.is_certain(id) && uses_up(op))
     }
 
-    /// Takes note that a probe of the auth revision waits, or has its place.
+    /// Updates the pending auth changes of a probe when it becomes unplaced (`waits` is true) or placed.
     pub(super) fn watch(&mut self, probe: usize, revision: u64, waits: bool) {
         if !waits {
             self.due.remove(&probe);

@@ -1,4 +1,4 @@
-//! The search says what trying every order says.
+//! Tests that the search agrees with brute force.
 
 use super::super::problem::Ground;
 use super::super::solve::{Proof, Solved, solve, solve_by_parts};
@@ -10,13 +10,13 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::cell::Cell;
 
-/// More than enough for a dozen calls.
+/// A budget that is more than enough for a dozen calls.
 pub(super) const AMPLE: Budget = Budget {
     steps: 1_000_000,
     states: 100_000,
 };
 
-/// The history of a seed, as it was made or with one thing changed.
+/// Returns the small history for a seed, with one random mutation if `mutated` is set.
 fn history(seed: u64, mutated: bool) -> History {
     let right = small::make(seed);
     if !mutated {
@@ -26,7 +26,7 @@ fn history(seed: u64, mutated: bool) -> History {
     small::mutate(right, &mut Random(!seed)).unwrap_or(copy)
 }
 
-/// Whether there is an order, if the search and trying every order say the same.
+/// Returns whether the history has a valid order, or an error if the search and brute force disagree.
 fn agreed(history: &History, by_parts: bool) -> Result<bool, String> {
     let calls = calls::read(history).expect("the generator knows its refusals");
     let solved = if by_parts {
@@ -57,11 +57,11 @@ fn random_small_histories_are_settled_as_by_trying_every_order() {
         },
         TestRng::deterministic_rng(RngAlgorithm::ChaCha),
     );
-    // Many mutations leave a history that is right all the same.
+    // Mutate three in four histories, because many mutations leave a history valid.
     let drawn = (any::<u64>(), 0..4_u8);
     let outcome = runner.run(&drawn, |(seed, kind)| {
         let mutated = kind > 0;
-        // The parts' help is dear, and small histories rarely need it: it is tried on some of them.
+        // Slices are expensive and small histories rarely reach them, so force their use for some seeds.
         let settled = agreed(&history(seed, mutated), seed % 4 == 0);
         let has_order = settled.map_err(TestCaseError::fail)?;
         prop_assert!(has_order || mutated, "a right history has an order");

@@ -1,5 +1,5 @@
-//! The obviously correct check: every order of the calls that respects real time, with every set of the calls of unknown
-//! outcome. It shares nothing with the search but the model, and asks that in its plainest form.
+//! Brute-force reference checker. It tries every order that respects real time, with every subset of the calls of
+//! unknown outcome. It shares only the model with the real search, and uses it without shortcuts.
 
 use crate::model::{Caller, Model, Refusal};
 use crate::record::{History, Op, Outcome, Reply, What};
@@ -14,7 +14,8 @@ struct Call<'h> {
     outcome: Option<&'h Outcome>,
 }
 
-/// State after some calls: the model, and for each login that gave a token the auth changes and disables before it.
+/// State after a prefix of an order. For each issued token, `issued` holds the number of auth changes and of
+/// AuthDisable calls before its login.
 #[derive(Clone)]
 struct State {
     model: Model,
@@ -22,7 +23,7 @@ struct State {
     disables: u64,
 }
 
-/// Whether any order explains every answer.
+/// Returns whether any order explains every response.
 pub(super) fn has_order(history: &History) -> bool {
     let mut calls: Vec<Call<'_>> = Vec::new();
     for (event, at) in history.events.iter().enumerate() {
@@ -78,7 +79,7 @@ fn extend(calls: &[Call<'_>], placed: &mut [bool], state: &State) -> bool {
     false
 }
 
-/// The state after the call, if it may have been answered like that here.
+/// Returns the state after the call, or `None` if the call cannot have produced its response in `state`.
 fn put(call: &Call<'_>, state: &State) -> Option<State> {
     let mut next = state.clone();
     let position = next.model.accounts().generation() + 1;
@@ -97,7 +98,7 @@ fn put(call: &Call<'_>, state: &State) -> Option<State> {
     }
     match (call.outcome, answer) {
         (None, Ok(_)) => Some(next),
-        // What else stands in a login's answer says nothing of any state.
+        // The content of a login's response reveals nothing about the state.
         (Some(Outcome::Ok(_)), Ok(_)) if matches!(call.op, Op::Login { .. }) => Some(next),
         (Some(Outcome::Ok(told)), Ok(right)) => {
             let names_revision = matches!(
@@ -120,12 +121,12 @@ fn put(call: &Call<'_>, state: &State) -> Option<State> {
     }
 }
 
-/// Refusals that need not come from the very state that they are placed in.
+/// Returns whether a rejection is acceptable although the model would not return it in exactly this state.
 fn is_excused(call: &Call<'_>, told: Refusal, state: &State) -> bool {
     let issued = call.token.and_then(|login| state.issued.get(&login));
     let accounts = state.model.accounts();
     match told {
-        // Whether auth is on is asked in another moment than whether the password is right.
+        // A member checks whether auth is enabled and whether the password is correct at different times.
         Refusal::AuthFailed => match call.op {
             Op::Login { user, password } => {
                 let user = accounts.user(user);
@@ -155,7 +156,7 @@ fn log_in(number: u64, user: &str, password: &str, state: &mut State) -> Result<
     }
     let generation = accounts.generation();
     state.issued.insert(number, (generation, state.disables));
-    // Its positions are those of auth changes: the newest state is at the newest one.
+    // This checker uses the auth generation as the log index, so the latest state is at the latest generation.
     let index = generation;
     state.model.issue(index, number, user, password, index);
     Ok(Reply::default())

@@ -1,5 +1,4 @@
-//! Tests of the search: against one that tries every order, on histories that hold hints that it must not need, and for
-//! what it says when there is no order.
+//! Tests of the search: agreement with brute force, soundness of the pruning, and the explanations of violations.
 
 mod agreement;
 mod brute;

@@ -1,5 +1,5 @@
-//! What the search leaves out, infers and gives up must never cost it an order: it could have gone along the one in which
-//! a make-believe cluster decided the calls.
+//! Tests that pruning and inference never discard a valid order. The search must be able to follow the order in which
+//! the fake cluster decided the calls.
 
 use super::super::Budget;
 use super::super::order::{Found, Search};
@@ -14,7 +14,7 @@ const BUDGET: Budget = Budget {
     states: 100_000,
 };
 
-/// Claims that nothing keeps the search from the order that was.
+/// Asserts that the search does not prune the order in which the generator decided the calls.
 fn can_be_followed(seed: u64, size: Size) {
     let (history, order) = generate_with_order(seed, size);
     let calls = calls::read(&history).unwrap();
@@ -90,8 +90,8 @@ fn a_search_with_luck_comes_to_the_same() {
     assert!(ordered >= 100 && impossible >= 20, "{ordered} {impossible}");
 }
 
-/// What a third of lost answers used to keep open, each for another reason: roles that are shown, deletions that must have
-/// been, grants that count, and the order of revisions within a user's part.
+/// Each seed needs a different inference to be decided: listed roles, necessary deletions, grants that increment the
+/// auth revision, or the order of revisions within a slice.
 #[test]
 fn a_third_of_lost_answers_is_settled() {
     for seed in [3, 10, 12] {
@@ -143,7 +143,7 @@ fn a_wrong_decision_is_found_and_explained() {
         };
         if let Settled::Impossible(explanation) = find_order(&generate(seed, size), BUDGET) {
             assert!(!explanation.calls.is_empty());
-            // A long list is cut.
+            // An explanation lists at most 40 calls.
             let listed = explanation.calls.len().min(40);
             assert!(
                 explanation.lines.len() > listed,

@@ -1,4 +1,4 @@
-//! Calls that are said to have no order have none, whatever the answers of the others were; and none of them is to spare.
+//! Tests that a reported counterexample has no valid order regardless of other responses, and that it is minimal.
 
 use super::super::{Settled, Solved, calls, find_order, solve};
 use super::agreement::AMPLE;
@@ -8,7 +8,7 @@ use crate::record::{History, Outcome, What};
 use crate::search::workload::{Size, generate};
 use std::collections::BTreeSet;
 
-/// The history with the answers of only these calls.
+/// Returns the history with only the responses of the calls in `kept`.
 fn with_answers_of(history: &History, kept: &BTreeSet<u64>) -> History {
     let mut history = history.clone();
     history.events.retain(|event| match &event.what {
@@ -57,7 +57,7 @@ fn what_is_named_is_enough_and_none_of_it_is_to_spare() {
     );
 }
 
-/// A role's part knows nothing of who asks about the role, so the state is told as all calls make it.
+/// A role's slice does not track the caller, so the explanation must take its state from an order of all calls.
 #[test]
 fn a_wrong_answer_about_a_role_is_explained_by_the_role() {
     let mut explained = 0;
@@ -85,7 +85,7 @@ fn a_wrong_answer_about_a_role_is_explained_by_the_role() {
     assert!(explained >= 2, "{explained}");
 }
 
-/// Takes the permissions out of the last answer that tells of a role's.
+/// Clears the permissions in the last response that lists any. Returns whether there was such a response.
 fn forget_permissions(history: &mut History) -> bool {
     for event in history.events.iter_mut().rev() {
         if let What::Return {
@@ -101,8 +101,8 @@ fn forget_permissions(history: &mut History) -> bool {
     false
 }
 
-/// That a pair was seen that no call can have written rests on what everybody was told who tried to write it,
-/// also if that says nothing of any state.
+/// Proving that no call wrote an observed pair depends on the responses of all calls that tried to write it, even on
+/// responses that reveal nothing about the state.
 #[test]
 fn a_pair_that_nobody_wrote_is_told_of_with_those_who_were_refused() {
     let calls_of = |text: &str| -> History {
@@ -144,7 +144,7 @@ fn calls_whose_answers_are_lost_are_read_as_if_they_had_never_come() {
         let mut expected = calls::read(&lost).expect("fewer answers");
         let found = calls::with_answers_of(&calls, &kept, history.header.tokens);
         for (found, expected) in found.iter().zip(&mut expected) {
-            // Events that are gone are not counted any more.
+            // Removing events shifts the event indices, so ignore those.
             (expected.sent, expected.ended) = (found.sent, found.ended);
             assert_eq!(format!("{found:?}"), format!("{expected:?}"));
         }

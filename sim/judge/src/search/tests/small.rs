@@ -1,4 +1,4 @@
-//! Small random histories, so few calls that every order can be tried: some right, some with one thing changed.
+//! Generates random histories that are small enough for brute force, either valid or with one mutation.
 
 use crate::model::{Caller, Model, Refusal};
 use crate::random::Random;
@@ -6,7 +6,7 @@ use crate::record::{
     Compare, Event, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply, What,
 };
 
-/// Calls after the set-up.
+/// Number of calls after the setup.
 const CALLS: u64 = 6;
 const CLIENTS: usize = 3;
 
@@ -26,7 +26,7 @@ struct Small {
     logins: Vec<u64>,
 }
 
-/// A right history.
+/// Generates a valid history.
 pub(super) fn make(seed: u64) -> History {
     let mut small = Small {
         random: Random(seed),
@@ -46,7 +46,7 @@ pub(super) fn make(seed: u64) -> History {
             None => None,
             Some(open) if open.answer.is_none() => {
                 if small.random.chance(15) {
-                    small.lose(&open); // Never decided.
+                    small.lose(&open); // The call never takes effect.
                     None
                 } else {
                     Some(small.decide(open))
@@ -68,7 +68,7 @@ pub(super) fn make(seed: u64) -> History {
     }
 }
 
-/// The same history with one thing changed; `None` if it has nothing of the kind.
+/// Applies one random mutation to a history. Returns `None` if no call after the setup has a known outcome.
 pub(super) fn mutate(mut history: History, random: &mut Random) -> Option<History> {
     let from = history.events.len() - usize::try_from(2 * CALLS).unwrap();
     let is_end = |event: &Event| matches!(&event.what, What::Return { outcome, .. } if !matches!(outcome, Outcome::Unknown { .. }));
@@ -125,7 +125,7 @@ fn swap_revisions(history: &mut History, one: usize, other: usize) {
     }
 }
 
-/// Moves the end of a call to just behind its sending.
+/// Moves a call's return to directly after its invocation.
 fn move_up(history: &mut History, at: usize) {
     let What::Return { call, .. } = history.events[at].what else {
         return;
@@ -226,7 +226,7 @@ impl Small {
                 self.model.apply(self.index, caller, op)
             }
         };
-        // An auth call's revision is often not kept.
+        // Recorded responses to auth calls often lack the revision.
         let keeps = self.random.chance(30);
         open.answer = Some(answer.map(|reply| match open.op {
             Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } | Op::Txn { .. } => reply,

@@ -1,4 +1,4 @@
-//! Planted bugs searched with drawn plans: seeds from the first on, until one shows the bug.
+//! Searches for a planted bug with generated plans, trying seeds in order until one detects it.
 
 use super::row::{BugLine, is_right};
 use crate::cli::args::Hunt;
@@ -11,10 +11,10 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Seeds that are tried for each bug unless others are asked for: what a night has for one of them.
+/// Default seeds to try for each bug, about as many as a nightly run can spend on one bug.
 const SEEDS: RangeInclusive<u64> = 1..=10_000;
 
-/// Tries drawn plans until one shows `bug`, no seed is left, or the time is over.
+/// Runs generated plans until one detects `bug`, the seeds are exhausted, or the time limit is reached.
 pub(super) fn hunt(bug: Bug, hunt: &Hunt, args: &CheckedArgs) -> BugLine {
     let start = Instant::now();
     let profile = Profile::showing(bug);

@@ -1,5 +1,5 @@
-//! Planted bugs looked for with the scenarios that were written to show them, on every seed that was asked for: a bug that
-//! shows on the first seed by luck alone is told from one that most seeds show.
+//! Searches for a planted bug with the scenarios written for it. All requested seeds are run, to distinguish a bug that
+//! the first seed detects by luck from one that most seeds detect.
 
 use super::row::{BugLine, is_right};
 use crate::cli::args::Seeds;
@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Runs the scenarios that show `bug`, all of them to the end.
+/// Runs every seed of the scenarios written for `bug`, without stopping at the first detection.
 pub(super) fn hunt(bug: Bug, scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> BugLine {
     let start = Instant::now();
     let options = args.brief_options(Some(bug));
@@ -47,7 +47,7 @@ pub(super) fn hunt(bug: Bug, scenarios: &[Scenario], asked: &Seeds, args: &Check
     }
 }
 
-/// The scenarios written to show `bug`; all of them if none was.
+/// Returns the scenarios that list `bug` under `shows`, or all scenarios if none does.
 fn showing(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
     let shows = |scenario: &&Scenario| {
         scenario
@@ -64,14 +64,14 @@ fn showing(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
     }
 }
 
-/// How many runs it takes from the first on, the one that shows the bug included.
+/// Returns the number of runs up to and including the first one that detected the bug.
 fn runs_to_find(shown: &[bool]) -> Option<usize> {
     shown.iter().position(|shown| *shown).map(|at| at + 1)
 }
 
 fn median_runs_to_find(shown: &[bool]) -> Option<usize> {
     let from_each = (0..shown.len()).map(|from| runs_to_find(&shown[from..]));
-    // A start after which nothing is found counts as longer than any other.
+    // A starting point with no later detection counts as infinitely long.
     let mut runs: Vec<usize> = from_each.map(|runs| runs.unwrap_or(usize::MAX)).collect();
     runs.sort_unstable();
     let median = runs.get(runs.len() / 2).copied()?;
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn the_median_is_taken_over_every_starting_point() {
         assert_eq!(median_runs_to_find(&[true, true, true]), Some(1));
-        // From the five starts: 3, 2, 1, 2, 1.
+        // The five starting points need 3, 2, 1, 2 and 1 runs.
         assert_eq!(
             median_runs_to_find(&[false, false, true, false, true]),
             Some(2)

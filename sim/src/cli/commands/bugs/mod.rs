@@ -1,5 +1,5 @@
-//! `bugs`: the kill table. Each planted bug is looked for with the scenarios that were written to show it, or with plans
-//! drawn from seeds.
+//! The `bugs` command: prints the kill table, which shows how each planted bug was detected. It searches for each bug
+//! with the scenarios written for it, or with generated plans.
 
 mod by_chance;
 mod by_script;
@@ -15,10 +15,10 @@ use gatehouse::planted::Bug;
 use row::text;
 use std::io::Write;
 
-/// Tries every planted bug, or those named.
+/// Searches for the named planted bugs, or for all of them.
 ///
 /// # Errors
-/// Bad input, or a stdout that is gone.
+/// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
     hunt: &Hunt,
     args: &CheckedArgs,
@@ -48,7 +48,7 @@ pub(crate) fn execute(
             Format::Json => json_line(out, &line)?,
             Format::Text => writeln!(out, "{}", text(&line, args))?,
         }
-        // The next row takes a while.
+        // Flush each row, because the next search takes a while.
         out.flush()?;
     }
     if args.format == Format::Text {

@@ -1,38 +1,38 @@
-//! A row of the kill table.
+//! Rows of the kill table that the `bugs` command prints.
 
 use crate::cli::checked_args::CheckedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::run::Run;
 use serde::Serialize;
 
-/// One row of the kill table.
+/// Result of the search for one planted bug: a row of the kill table, and its JSON output line.
 #[derive(Serialize)]
 pub(super) struct BugLine {
     pub(super) bug: &'static str,
-    /// Whether a property that must notice it did.
+    /// Whether one of the `expected` properties detected the bug.
     pub(super) found: bool,
     pub(super) property: Option<String>,
-    /// The properties of which one must notice it.
+    /// Properties of which at least one must detect the bug.
     pub(super) expected: &'static [&'static str],
     pub(super) scenario: Option<String>,
     pub(super) seed: Option<u64>,
     pub(super) seeds_to_find: Option<usize>,
-    /// Runs made, and how many of them showed the bug.
+    /// Number of runs executed. `runs_found` counts those that detected the bug.
     pub(super) runs: usize,
     pub(super) runs_found: usize,
-    /// Runs until it shows, from a starting point drawn at random: the median over all of them. None if it lies beyond
-    /// the last run.
+    /// Median number of runs until the bug is detected, over all starting points in the sequence of runs. `None` if the
+    /// median lies beyond the last run.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
-    /// Calls of the smallest plan that still shows it; unknown unless it was made smaller.
+    /// Number of calls in the minimised plan, or `None` if the plan was not minimised.
     pub(super) shrunk_ops: Option<u64>,
-    /// What `replay` must be told to show it again, of a drawn plan.
+    /// Arguments with which `replay` reproduces the bug. Set only for a generated plan.
     pub(super) again: Option<String>,
     pub(super) sentence: Option<String>,
 }
 
 impl BugLine {
-    /// What a run says that found `bug`, or that none did; the figures are left at nothing.
+    /// Creates the row for `bug` from the run that detected it, if any. The statistics are left empty.
     pub(super) fn new(bug: Bug, found: Option<Run>) -> BugLine {
         BugLine {
             bug: bug.slug(),
@@ -53,13 +53,13 @@ impl BugLine {
     }
 }
 
-/// Whether the judge has found the bug, by a property that must notice it and not by one that happens to be broken too.
+/// Whether `run` violated a property that is expected to detect `bug`. A violation of another property does not count.
 pub(super) fn is_right(bug: Bug, run: &Run) -> bool {
     let property = run.verdict.property.as_deref();
     run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
 }
 
-/// The row for people.
+/// Formats the row for text output.
 pub(super) fn text(line: &BugLine, args: &CheckedArgs) -> String {
     let (Some(scenario), Some(seed), Some(seconds)) =
         (&line.scenario, line.seed, line.seconds_to_find)

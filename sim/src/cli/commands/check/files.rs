@@ -1,19 +1,19 @@
-//! Which files are meant.
+//! Finds the history files for the path arguments of `check`.
 
 use crate::cli::commands::Failure;
 use crate::cli::file_error::at;
 use std::path::{Path, PathBuf};
 
-/// What the names of histories end with.
+/// File extensions of histories.
 const ENDS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
-/// What the names of the results of fuzzing end with, which lie beside histories.
+/// File name suffix of fuzz results files, which are stored next to histories but are not histories.
 const RESULTS: &str = ".runs.jsonl";
 
-/// The files in `paths`, and for each folder the histories in it and below it, by name.
+/// Returns the files in `paths`, with each directory replaced by the histories below it, sorted by name.
 ///
 /// # Errors
-/// A folder cannot be read, or has none.
+/// Returns an error if a directory cannot be read or contains no history.
 pub(super) fn histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for path in paths {
@@ -41,7 +41,7 @@ fn below(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
         for entry in std::fs::read_dir(&folder).map_err(at(&folder))? {
             let entry = entry.map_err(at(&folder))?;
             let path = entry.path();
-            // A link to a folder is not followed: it may lead back.
+            // Symlinks to directories are not followed, because they may form a cycle.
             if entry.file_type().map_err(at(&path))?.is_dir() {
                 folders.push(path);
             } else if is_history(&path) && path.is_file() {

@@ -1,4 +1,4 @@
-//! Histories of other systems.
+//! Checks histories of other systems that were recorded by Jepsen.
 
 use crate::cli::checked_args::CheckedArgs;
 use crate::cli::commands::{Exit, Failure};
@@ -10,6 +10,7 @@ use serde::Serialize;
 use std::io::{Read, Write};
 use std::path::Path;
 
+/// JSON output line for one checked Jepsen history.
 #[derive(Serialize)]
 struct Line<'l> {
     history: &'l str,
@@ -23,7 +24,7 @@ struct Line<'l> {
     explanation: &'l [String],
 }
 
-/// Judges what `input` holds, which is of `file`.
+/// Checks the Jepsen history in `input`, which was opened from `file`, and prints the verdict.
 pub(super) fn judge(
     file: &Path,
     input: impl Read,

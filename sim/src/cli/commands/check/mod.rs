@@ -1,4 +1,4 @@
-//! `check`: judges stored histories, this simulator's own and those of others.
+//! The `check` command: checks stored histories, recorded by this simulator or by Jepsen.
 
 mod files;
 mod foreign;
@@ -16,15 +16,15 @@ use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write};
 use std::path::{Path, PathBuf};
 
-/// Bytes in which a history shows whose it is.
+/// Number of leading bytes that are read to detect a history's format.
 const BEGINNING: u64 = 1 << 10;
 
-/// Judges the histories in `paths`, which are files and folders. Those of others are judged as `object`, or as what their
-/// calls show.
+/// Checks the histories in `paths`, which are files and directories. Jepsen histories are checked against the model
+/// `object`, or against the model inferred from their calls.
 ///
 /// # Errors
-/// A history alone cannot be read, a folder has none, or stdout is gone. Where there are several, those that cannot be read
-/// are named, and the others judged.
+/// Returns an error if the only history cannot be read, a directory contains no history, or stdout cannot be written.
+/// With several histories, unreadable ones are reported on stderr and the rest are still checked.
 pub(crate) fn execute(
     paths: &[PathBuf],
     object: Option<Object>,
@@ -42,7 +42,7 @@ pub(crate) fn execute(
         let (exit, said) = match judge(file, object, false, args, out) {
             Ok((exit, kind)) => (exit, kind.word()),
             Err(Failure::History(error)) => {
-                // What was said of the others comes first. Nothing can be done about a stderr that is gone.
+                // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
                 out.flush()?;
                 let _ = writeln!(io::stderr(), "gatehouse-sim: {error}");
                 (Exit::Usage, "unreadable")
@@ -62,8 +62,8 @@ pub(crate) fn execute(
     Ok(worst)
 }
 
-/// Judges one history; says how the command would end if there were no other, and the verdict. If it is the only one, there is
-/// more to say of it, and its name need not be said.
+/// Checks one history and returns its exit status and verdict. If it is the only history (`is_alone`), the output has
+/// more detail and omits the file name.
 fn judge(
     file: &Path,
     object: Option<Object>,
@@ -76,7 +76,7 @@ fn judge(
         cause,
     };
     let input = input_file::open(file).map_err(failed)?;
-    // What is read of a pipe is gone, so this is read once.
+    // The input may be a pipe, which can be read only once, so the prefix is chained back in front of the rest.
     let mut beginning = Vec::new();
     let mut most = (&input).take(BEGINNING);
     most.read_to_end(&mut beginning).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! Histories that this simulator has written.
+//! Checks histories in Gatehouse's own JSON lines format.
 
 use crate::cli::checked_args::CheckedArgs;
 use crate::cli::commands::{Exit, Failure};
@@ -14,6 +14,7 @@ use serde::Serialize;
 use std::io::{BufRead, Write};
 use std::path::Path;
 
+/// JSON output line for one checked Gatehouse history.
 #[derive(Serialize)]
 struct CheckLine<'c> {
     scenario: &'c str,
@@ -30,7 +31,7 @@ struct CheckLine<'c> {
     explanation: &'c [String],
 }
 
-/// What is wrong with a header that names a planted bug which does not exist.
+/// Returns the field name and an error message if `header` names an unknown planted bug.
 fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
     let slug = header.bug.as_deref()?;
     Bug::named(slug)
@@ -38,15 +39,15 @@ fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
         .then(|| ("bug", no_such_bug(slug)))
 }
 
-/// Whether a file that begins so is one of these, or should be: its lines are JSON.
+/// Whether a file that starts with `bytes` is meant to be a Gatehouse history: it looks like JSON lines, or is empty.
 pub(super) fn begins(bytes: &[u8]) -> bool {
-    // Some programs put a mark before the first letter.
+    // Some programs write a UTF-8 byte order mark.
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let mut letters = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
     bytes.is_empty() || (letters.next(), letters.next()) == (Some(&b'{'), Some(&b'"'))
 }
 
-/// What is wrong with one of these that is to be judged by a model.
+/// Returns the error for using `--model` with a Gatehouse history.
 pub(super) fn no_model(file: &Path) -> HistoryError {
     HistoryError::Malformed {
         file: file.to_owned(),
@@ -57,7 +58,7 @@ pub(super) fn no_model(file: &Path) -> HistoryError {
     }
 }
 
-/// Judges the history that `input` holds, which is of `file`.
+/// Checks the Gatehouse history in `input`, which was opened from `file`, and prints the verdict.
 pub(super) fn judge(
     file: &Path,
     input: impl BufRead,
@@ -124,7 +125,7 @@ pub(super) fn judge(
             }
         }
     }
-    // A history with a planted bug is as expected if the bug is found in it.
+    // For a history with a planted bug, a violation is the expected result.
     let exit = match (&header.bug, verdict.kind) {
         (Some(_), VerdictKind::Violation) => Exit::Expected,
         (Some(_), VerdictKind::Ok) => Exit::Violation,

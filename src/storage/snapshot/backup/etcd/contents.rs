@@ -1,4 +1,4 @@
-//! What stands beside the versions of keys in the database of an etcd that has this state.
+//! Builds the buckets of an etcd database from the replicated state, except for the bucket of key versions.
 
 use super::version::number;
 use crate::pb::{authpb, etcdserverpb, leasepb};
@@ -12,16 +12,16 @@ use prost::Message as _;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Rows by key.
+/// The rows of one bucket, sorted by key.
 pub(super) type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// The bucket that etcd does not look into.
+/// Name of Gatehouse's own bucket, which etcd ignores.
 pub(super) const OWN: &str = "gatehouse";
 
-/// What stands there: the format of this program's store, so that a later version can say more about itself.
+/// Key of the backup format version in Gatehouse's own bucket. It lets a later version identify its backups.
 pub(super) const FORMAT_ROW: &str = "format";
 
-/// The buckets by name.
+/// Returns all buckets except that of the key versions, by name.
 pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
     let mut members = Rows::new();
     let mut removed = Rows::new();
@@ -65,7 +65,7 @@ pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
         ("auth", named(auth)),
         ("authRoles", roles.collect()),
         ("authUsers", users.collect()),
-        // The new cluster finds out itself which release its members are of.
+        // The restored cluster determines its own version.
         ("cluster", Rows::new()),
         (
             OWN,

@@ -1,4 +1,4 @@
-//! A snapshot of etcd that has been stored, as a backup.
+//! Reads an etcd snapshot file as a backup.
 
 use super::super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::super::error::BackupError;
@@ -13,25 +13,25 @@ use crate::storage::tables::KV;
 use crc32c::crc32c_append;
 use std::io::{Read, Seek};
 
-/// Bytes of rows that are given at a time.
+/// Soft limit in bytes on the rows returned by one call of `rows`.
 const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 
-/// A snapshot of etcd that has been stored.
+/// Reader for a backup file in etcd's snapshot format.
 pub(in crate::storage::snapshot::backup) struct EtcdFile<F> {
     database: Database<F>,
-    /// Whether the file ends with its checksum, which matches.
+    /// Whether the file ends with a checksum, which `open` has verified.
     checked: bool,
-    /// What all but the versions of keys say, once somebody wants to know.
+    /// Everything except the key versions, read on first use.
     survey: Option<Survey>,
-    /// Behind the versions that were given.
+    /// Cursor after the key versions that have been returned so far.
     versions: Option<Cursor>,
 }
 
 impl<F: Read + Seek> EtcdFile<F> {
-    /// Reads all of `file`, which has this length, if it has a checksum.
+    /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or not a bbolt database.
     pub(in crate::storage::snapshot::backup) fn open(
         mut file: F,
         length: u64,
@@ -39,7 +39,7 @@ impl<F: Read + Seek> EtcdFile<F> {
         let beyond = length % BLOCK_BYTES;
         let checked = beyond == CHECKSUM_BYTES;
         let content = length - beyond;
-        // What it is comes first: the checksum of another program's file means nothing.
+        // Check the file type first, because a checksum error would be misleading for a file of another program.
         Database::open(&mut file, content)?;
         if !checked && beyond != 0 {
             return Err(BackupError::Damaged("its end is missing"));
@@ -75,10 +75,10 @@ impl<F: Read + Seek> EtcdFile<F> {
         Ok(remarks)
     }
 
-    /// The next rows as this program stores them; `None` behind the last.
+    /// Returns the next batch of rows, converted to the store's format, or `None` after the last one.
     ///
     /// # Errors
-    /// As [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdFile::open`].
     pub(in crate::storage::snapshot::backup) fn rows(
         &mut self,
     ) -> Result<Option<Vec<Row>>, BackupError> {
@@ -112,10 +112,10 @@ impl<F: Read + Seek> EtcdFile<F> {
         Ok((!rows.is_empty()).then_some(rows))
     }
 
-    /// What it holds, in the same figures as `etcdctl snapshot status` gives.
+    /// Returns the same summary as `etcdctl snapshot status`.
     ///
     /// # Errors
-    /// As [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdFile::open`].
     pub(in crate::storage::snapshot::backup) fn status(
         mut self,
     ) -> Result<BackupStatus, BackupError> {

@@ -1,4 +1,5 @@
-//! Which versions of keys count: a compaction may have been asked for, and not have removed all that it is to remove.
+//! Decides which key versions of an etcd snapshot to restore. A scheduled compaction may not have removed all its
+//! versions yet.
 
 use super::super::error::BackupError;
 use super::version::{Entry, Place};
@@ -10,23 +11,23 @@ use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 use xxhash_rust::xxh3::Xxh3;
 
-/// Which versions of keys count.
+/// The revision range of an etcd snapshot, and the data needed to skip its compacted key versions.
 pub(super) struct History {
-    /// Newest revision.
+    /// Latest revision.
     pub(super) newest: i64,
-    /// Oldest revision that can be read; -1 as long as nothing was compacted.
+    /// The compacted revision, which is the oldest readable one, or -1 if nothing was compacted.
     pub(super) compacted: i64,
-    /// Of all versions: tells members apart that were made from different files.
+    /// Hash of all key versions, used to detect members that were restored from different files.
     pub(super) digest: u64,
-    /// Of each key, its last version up to that revision.
+    /// The last version of each key at or below the compacted revision.
     last: BTreeMap<Bytes, KvRevision>,
 }
 
 impl History {
-    /// Reads all `versions`, those before revision `compacted` having been given up.
+    /// Scans the bucket `versions`, treating the history before the revision `compacted` as compacted.
     ///
     /// # Errors
-    /// [`BackupError::Damaged`] if one cannot be read, or is missing.
+    /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
     pub(super) fn read<F: Read + Seek>(
         database: &mut Database<F>,
         versions: Bucket,
@@ -52,7 +53,8 @@ impl History {
                         follows.map_err(|_| BackupError::Damaged("a revision is missing"))?;
                     }
                 }
-                // What is older can only be told from what is missing if it is all given up.
+                // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
+                // mistaken for damage.
                 Entry::Raised(revision) if revision > compacted => {
                     compacted = revision;
                     revisions = Revisions::after(revision);
@@ -69,7 +71,8 @@ impl History {
         })
     }
 
-    /// Whether the version of `key` at this place counts. A watch from the compacted revision gets all changes of that one.
+    /// Returns whether the version of `key` at `place` is restored. All changes of the compacted revision are kept,
+    /// because a watch from that revision needs them.
     pub(super) fn keeps(&self, place: Place, key: &Bytes) -> bool {
         let is_last = || self.last.get(key) == Some(&place.at);
         place.at.main >= self.compacted || (!place.tombstone && is_last())

@@ -1,5 +1,6 @@
-//! Backups in the form of etcd's snapshots, this program's own and those of etcd 3.4 to 3.6: a database of bbolt, and behind that its
-//! SHA-256, unless somebody has copied the database from a member's directory. `docs/design.md` says what stands in which bucket.
+//! Backups in etcd's snapshot format, as written by Gatehouse and by etcd 3.4 to 3.6. Such a file is a bbolt database
+//! followed by its SHA-256, which is absent if the database was copied from a member's data directory. `docs/design.md`
+//! describes the buckets.
 
 mod contents;
 mod file;

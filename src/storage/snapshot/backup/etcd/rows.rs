@@ -1,4 +1,4 @@
-//! The rows of a small bucket, in memory.
+//! Loads a small bbolt bucket into memory.
 
 use super::super::error::BackupError;
 use crate::bolt::{Bucket, Cursor, Database, Value};
@@ -6,10 +6,11 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// Far beyond every number that a cluster counts up to, and far enough from the end to count on.
+/// Maximum accepted value of a counter or revision. No cluster reaches it, and it leaves room to keep counting without
+/// overflow.
 pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
-/// The rows of a small bucket.
+/// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
 pub(super) struct Rows(pub(super) BTreeMap<Bytes, Bytes>);
 
@@ -25,19 +26,19 @@ impl Rows {
                 let what = "a bucket stands where a value belongs";
                 return Err(BackupError::Damaged(what));
             };
-            // A slice would keep the whole page.
+            // Copy the bytes, because a slice would keep the whole page in memory.
             let [key, value] = [row.key, value].map(|bytes| Bytes::copy_from_slice(&bytes));
             rows.insert(key, value);
         }
         Ok(Rows(rows))
     }
 
-    /// What stands under `name`.
+    /// Returns the value stored under `name`.
     pub(super) fn get(&self, name: &str) -> Option<&Bytes> {
         self.0.get(name.as_bytes())
     }
 
-    /// The number with which the value of `name` begins, big-endian; `None` if there is no such row.
+    /// Returns the big-endian number at the start of the value of `name`, or `None` if there is no such row.
     pub(super) fn number(&self, name: &str) -> Result<Option<i64>, BackupError> {
         let Some(value) = self.get(name) else {
             return Ok(None);
@@ -49,7 +50,7 @@ impl Rows {
         }
     }
 
-    /// The same of something that is counted from 1.
+    /// Returns the number stored under `name` for a counter that starts at 1. A missing row or 0 yields 1.
     pub(super) fn count(&self, name: &str) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))

@@ -1,5 +1,5 @@
-//! A backup on its way to a client: the database of an etcd that has this state. It is written while it is sent, a few pages at a
-//! time; no file is made.
+//! Streams the replicated state to a client as an etcd database. The pages are generated while they are sent, a few at
+//! a time, without a temporary file.
 
 use super::super::checksum::CHECKSUM_BYTES;
 use super::contents::{Rows, buckets};
@@ -17,35 +17,37 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io;
 
-/// Bytes of a page, as bbolt has them on most machines.
+/// Page size in bytes, the same as bbolt uses on most machines.
 const PAGE_BYTES: u64 = 4096;
 
-/// Bytes of rows that are read at a time. A simulated run has little data and wants several pieces.
+/// Soft limit in bytes on the rows read at a time. It is small in simulations, so that their little data still makes
+/// several chunks.
 const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20 };
 
-/// A backup on its way to a client.
+/// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
 pub struct Backup {
     source: Source,
-    /// The first two pages, until they have been given.
+    /// The two meta pages, until they have been returned.
     begin: Option<Vec<u8>>,
     pages: Writer,
-    /// Of all bytes given so far.
+    /// Running SHA-256 of all bytes returned so far.
     digest: Sha256,
     left: u64,
 }
 
-/// What is written.
+/// The data from which a backup is generated.
 struct Source {
     snapshot: Snapshot,
-    /// Every bucket but that of the versions of keys, which are read when their turn comes.
+    /// All buckets except that of the key versions, which is streamed from `snapshot`.
     others: BTreeMap<&'static str, Rows>,
 }
 
 impl Backup {
-    /// Reads all rows of `snapshot` once: the first page says where the last one stands, and a backup says beforehand how long it is.
+    /// Prepares a backup of `snapshot`. This makes one pass over all rows, because the meta pages need the root page
+    /// and the total size is announced in advance.
     ///
     /// # Errors
-    /// The store cannot be read: the member stops.
+    /// Returns an error if the store cannot be read. The member then stops.
     pub(crate) fn new(snapshot: Snapshot) -> io::Result<Backup> {
         let image = snapshot.without_versions();
         let others = buckets(image.map_err(|failure| reported(&snapshot, failure))?);
@@ -70,15 +72,15 @@ impl Backup {
         })
     }
 
-    /// Bytes that are still to come.
+    /// Returns the number of bytes that have not been read yet.
     pub fn left(&self) -> u64 {
         self.left
     }
 
-    /// What comes next, a mebibyte or so; `None` at the end. Blocks on the disk.
+    /// Returns the next chunk of about 1 MiB, or `None` at the end. Blocks on disk I/O.
     ///
     /// # Errors
-    /// As [`Backup::new`].
+    /// Returns an error if the store cannot be read. The member then stops.
     pub fn read(&mut self) -> io::Result<Option<Bytes>> {
         let bytes = match self.left {
             0 => return Ok(None),
@@ -100,12 +102,13 @@ impl Backup {
     }
 }
 
-/// Writes the pages, a few with each call. It knows nothing but what it has written, so that all writers of one source write the same.
+/// Generates the pages of a backup, a few per call. It is deterministic, so the counting pass and the real pass produce
+/// the same layout.
 struct Writer {
     pages: Pages,
     versions: Tree,
     place: Place,
-    /// Whether nobody wants what it writes, but only how much.
+    /// Whether this is the counting pass, which needs only the sizes of the values.
     counts: bool,
 }
 
@@ -121,7 +124,7 @@ impl Default for Writer {
 }
 
 impl Writer {
-    /// Goes on. Gives the page with which the tree of buckets begins once all are written.
+    /// Writes the next batch of rows. Once all pages are written, returns the root page of the tree of buckets.
     fn next(&mut self, source: &Source) -> io::Result<Option<u64>> {
         let read = match self.counts {
             true => source.snapshot.lengths(&self.place, ROWS_BYTES_SOFT_MAX),
@@ -161,7 +164,7 @@ fn version(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError
     Ok(row(KvRevision { main, sub }, version))
 }
 
-/// The next one to read it might be given something wrong, so the member has to know.
+/// Reports `failure` so that the member stops before it serves corrupt data, and converts it to an I/O error.
 fn reported(snapshot: &Snapshot, failure: StorageError) -> io::Error {
     let error = io::Error::other(failure.to_string());
     snapshot.health.report(failure);

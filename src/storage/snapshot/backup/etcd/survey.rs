@@ -1,4 +1,5 @@
-//! What a snapshot of etcd says, but for the versions of keys. It is little beside those, and a member keeps it in memory as well.
+//! Reads everything in an etcd snapshot except the key versions. This data is comparatively small, and a member keeps
+//! it in memory too.
 
 use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, OWN};
@@ -18,30 +19,32 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// The bucket that has the versions of keys.
+/// Name of the bucket that holds the key versions.
 pub(super) const KEY: &str = "key";
 
-/// Buckets about the cluster that was: the new one has members of its own.
+/// Buckets that describe the old cluster's membership. They are ignored, because the new cluster has its own members.
 const OTHERS: [&str; 2] = ["members", "members_removed"];
 
-/// Newest release whose snapshots are understood, major and minor.
+/// Major and minor version of the newest etcd release whose snapshots are supported.
 const NEWEST: [u32; 2] = [3, 6];
 
-/// What a snapshot says.
+/// The contents of an etcd snapshot, except for the key versions themselves.
 pub(super) struct Survey {
-    /// Everything but the versions of keys, as this program stores it.
+    /// The state, user, role and lease rows, converted to the store's format.
     pub(super) rows: Vec<Row>,
-    /// Where those are.
+    /// The bucket that holds the key versions.
     pub(super) versions: Bucket,
-    /// Which of them count.
+    /// Decides which key versions are restored.
     pub(super) history: History,
-    /// What is not taken over, a sentence for each thing.
+    /// Warnings about data that is not restored, one sentence each.
     pub(super) remarks: Vec<String>,
 }
 
 impl Survey {
+    /// Reads and converts the small buckets of `database`, and scans its key versions.
+    ///
     /// # Errors
-    /// [`BackupError::Etcd`] for a snapshot of a later release, [`BackupError::Damaged`] for one that no release has written.
+    /// Returns [`BackupError::Etcd`] for a snapshot of a newer etcd, and [`BackupError::Damaged`] for invalid contents.
     pub(super) fn of<F: Read + Seek>(database: &mut Database<F>) -> Result<Survey, BackupError> {
         let mut buckets: BTreeMap<Bytes, Bucket> = database.buckets()?.into_iter().collect();
         let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
@@ -51,7 +54,7 @@ impl Survey {
         let (meta, auth) = (take("meta")?, take("auth")?);
         let own = take(OWN)?;
         refuse_newer_format(&own)?;
-        // Etcd 3.6 has no other API, and is the first to say its version here.
+        // etcd 3.6 has no v2 API, and is the first release to write `storageVersion`.
         let is_old = meta.get("storageVersion").is_none() && own.0.is_empty();
         for version in [
             meta.get("storageVersion"),
@@ -69,7 +72,7 @@ impl Survey {
         let history = History::read(database, versions.clone(), compacted.unwrap_or(-1))?;
         let meta = Meta {
             applied_index: meta.count("consistent_index")?,
-            // Etcd 3.4 does not store it.
+            // etcd 3.4 does not store the term.
             applied_term: meta.count("term")?,
             kv_revision: history.newest,
             compact_revision: history.compacted,
@@ -87,7 +90,7 @@ impl Survey {
         for (id, lease) in &leases.0 {
             rows.push(lease_row(id, lease, meta.applied_index)?);
         }
-        // Members compare theirs, and must not agree if they were made from different files.
+        // Members compare their digests, which must differ if they were restored from different files.
         let digest = checksum(history.digest, &rows);
         rows[0] = state_row(&Meta { digest, ..meta });
         let others = buckets.into_keys();
@@ -126,7 +129,7 @@ fn refuse_newer_format(own: &Rows) -> Result<(), BackupError> {
     }
 }
 
-/// What stands in a row, and is called as the row is.
+/// Decodes the protobuf message of a user, role or lease.
 fn decode<M: Message + Default>(row: &Bytes) -> Result<M, BackupError> {
     let message = M::decode(row.clone());
     message.map_err(|_| BackupError::Damaged("a user, role or lease cannot be read"))
@@ -193,7 +196,7 @@ fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<Row, BackupE
     })
 }
 
-/// An alarm is a row without a value.
+/// Formats the warning for an alarm, which etcd stores as a key with an empty value.
 fn alarm(row: Bytes) -> String {
     let alarm = etcdserverpb::AlarmMember::decode(row).unwrap_or_default();
     let kind = alarm.alarm().as_str_name();

@@ -1,5 +1,5 @@
-//! A row of bucket `key`: one version of one key. Its own key is the revision, `_` and the number of the change within it, each
-//! number in 8 bytes, big-endian; `t` follows if the key was deleted.
+//! Rows of etcd's `key` bucket, each of which holds one version of one key. The row key is the main revision, `_` and
+//! the sub revision, each number as 8 big-endian bytes, followed by `t` for a tombstone.
 
 use super::super::error::BackupError;
 use super::rows::NUMBER_MAX;
@@ -9,17 +9,19 @@ use crate::state::{KvRecord, KvRevision};
 use bytes::Bytes;
 use prost::Message as _;
 
-/// What a row of the bucket says.
+/// A decoded row of etcd's `key` bucket.
 pub(super) enum Entry {
-    /// There is this version.
+    /// A version of a key.
     Version(Place, KvRecord),
-    /// The revisions up to this one were left out, by somebody who restored a snapshot and wanted newer ones.
+    /// A marker that the revisions up to this one were skipped by `etcdutl snapshot restore --bump-revision`.
     Raised(i64),
 }
 
 impl Entry {
+    /// Decodes a row of the `key` bucket.
+    ///
     /// # Errors
-    /// [`BackupError::Damaged`] for what etcd never writes.
+    /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
     pub(super) fn read(row: Row) -> Result<Entry, BackupError> {
         const ODD: BackupError = BackupError::Damaged("a version of a key cannot be read");
         let place = Place::parse(&row.key).ok_or(ODD)?;
@@ -34,7 +36,7 @@ impl Entry {
     }
 }
 
-/// The row, key and value, in which a version stands.
+/// Encodes a key version as the key and value of a row in the `key` bucket.
 pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
     let mut place = number(at);
     let mut row = mvccpb::KeyValue {
@@ -56,21 +58,21 @@ pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
     (place, row.encode_to_vec())
 }
 
-/// A revision as etcd stores it.
+/// Encodes a revision in etcd's format.
 pub(super) fn number(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
-/// Where a version stands in the history.
+/// The decoded key of a row in etcd's `key` bucket: a revision and a tombstone flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) at: KvRevision,
-    /// Whether it says that the key is gone.
+    /// Whether the row records the deletion of the key.
     pub(super) tombstone: bool,
 }
 
 impl Place {
-    /// `None` for what etcd never writes.
+    /// Parses a row key. Returns `None` for a key that etcd would never write.
     fn parse(key: &[u8]) -> Option<Place> {
         let (main, rest) = key.split_first_chunk()?;
         let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
@@ -83,7 +85,7 @@ impl Place {
         })
     }
 
-    /// The version that stands here; `None` for what etcd never writes here.
+    /// Decodes the value stored under this key. Returns `None` if it is invalid or inconsistent with the revision.
     fn version(self, row: Bytes) -> Option<KvRecord> {
         let row = mvccpb::KeyValue::decode(row).ok()?;
         if self.tombstone {

@@ -1,4 +1,5 @@
-//! Right histories in which one thing is changed, or several at random: the judge must reject them, or at least survive.
+//! Tests with corrupted generated histories. The checker must reject a targeted change, and must not panic on random
+//! ones.
 
 use super::{RUNS, Random, Run};
 use crate::checker::tests::decisions::swap_entries;
@@ -10,14 +11,14 @@ use crate::record::{Applied, History, Outcome, What};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// Claims that the judge does not let the mutated history pass.
+/// Asserts that the verdict on the mutated history is not `Ok`.
 #[track_caller]
 pub(in crate::checker::tests) fn is_rejected(history: &History, mutation: &str, seed: u64) {
     let verdict = verdict_of(history);
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }
 
-/// Indices of entries that a choice takes, as the first member reports them.
+/// Returns the indices of the entries that have a request id and that `choose` selects.
 fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
     let mut indices = BTreeSet::new();
     for event in &history.events {
@@ -36,7 +37,7 @@ fn a_flipped_decision_is_rejected() {
     for seed in 0..RUNS {
         let mut random = Random(seed);
         let mut history = Run::generate(seed);
-        // A login that started over may as well have been given its token, if nobody used it.
+        // Skip retried logins: issuing a token there may also be correct if the token is never used.
         let indices = entries(&history, |applied| applied.decision != "again");
         let chosen = indices[usize::try_from(random.below(indices.len() as u64)).unwrap()];
         let on_one_member = random.chance(50);
@@ -84,7 +85,7 @@ fn swapped_positions_are_rejected() {
         let Some([one, other]) = indices.first_chunk() else {
             continue;
         };
-        // Of two lost writes nobody can say which came first.
+        // The order of two writes with unknown outcomes cannot be observed.
         swap_entries(&mut history, *one, *other);
         let answered = entries_were_answered(&history, [*one, *other]);
         if answered {
@@ -139,7 +140,7 @@ fn a_moved_return_is_rejected() {
         let invoked = history.events.iter().position(
             |event| matches!(event.what, What::Invoke { call: sent, .. } if sent == call),
         );
-        // To just behind the call's own start, before anything was done for it.
+        // Move the return to just after the invocation, before the member has processed the call.
         let to = invoked.unwrap() + 1;
         let mut moved = history.events.remove(from);
         moved.at_us = history.events[to - 1].at_us;
@@ -150,7 +151,7 @@ fn a_moved_return_is_rejected() {
 
 #[test]
 fn a_flipped_answer_is_rejected() {
-    // Each is explained as well, which takes long.
+    // Use fewer seeds by default, because explaining each violation is slow.
     for seed in 0..thorough(RUNS / 3, RUNS) {
         let mut random = Random(seed);
         let mut history = Run::generate(seed);

@@ -1,44 +1,44 @@
-//! The clients: each has at most one call open, which goes from stage to stage until it is answered or given up.
+//! Generated clients. Each has at most one open call, which advances through stages until it returns or is abandoned.
 
 use super::Run;
 use crate::checker::tests::script::*;
 use crate::record::Op;
 
-/// How far a call is on the cluster's side.
+/// Progress of a generated call inside the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
     Idle,
-    /// Sent, nothing done yet.
+    /// The call was sent and has not been processed yet.
     Sent(u64),
-    /// A write whose token has been looked up; `named` unless auth was off there.
+    /// A write whose token has been looked up. `named` is false if auth was disabled at that point.
     Resolved {
         call: u64,
         revision: u64,
         named: bool,
     },
-    /// A write that is on its way into the log.
+    /// A write that is proposed and not yet committed.
     Proposed {
         call: u64,
         request: u64,
         revision: u64,
         named: bool,
     },
-    /// A login whose password was right in this epoch.
+    /// A login whose password was correct in `epoch`.
     Compared {
         call: u64,
         request: u64,
         epoch: u64,
     },
-    /// In the log, but not yet applied by the member that took the call.
+    /// A committed call that waits for its member to apply it.
     Committed(u64),
-    /// A read whose barrier is this index.
+    /// A read that waits for its member to apply `index`.
     Barrier {
         call: u64,
         index: u64,
     },
 }
 
-/// A client and its call.
+/// A generated client and its current call.
 pub(super) struct Client {
     pub(super) name: String,
     pub(super) token: Option<u64>,
@@ -48,7 +48,7 @@ pub(super) struct Client {
 }
 
 impl Run {
-    /// The client gives its call up.
+    /// Makes client `number` abandon its current call.
     pub(super) fn lose(&mut self, number: usize) {
         let stage = self.clients[number].stage;
         let call = match stage {
@@ -95,7 +95,7 @@ impl Run {
                 let (index, answer) = self.answers[&call].clone();
                 let Client { member, ref op, .. } = self.clients[number];
                 if self.script.applied(member) < index {
-                    return stage; // The member waits.
+                    return stage; // The member has not applied the entry yet.
                 }
                 if answer.is_ok() && matches!(op, Op::Login { .. }) {
                     self.tokens.push(call);
@@ -107,7 +107,7 @@ impl Run {
                 let applied = self.script.applied(self.clients[number].member);
                 let token = self.clients[number].token;
                 if applied < index || !self.knows(token, applied) {
-                    return stage; // The member waits.
+                    return stage; // The member has not caught up yet.
                 }
                 let answer = self.script.serve(call, applied);
                 self.script.end(call, answer);
@@ -121,7 +121,7 @@ impl Run {
         let op = self.random.op();
         let is_login = matches!(op, Op::Login { .. });
         let token = (!is_login && self.random.chance(90)).then(|| {
-            // The newest are good more often.
+            // Use only recent tokens, which are more likely to be valid.
             let back = self.random.below((self.tokens.len() as u64).min(6));
             self.tokens[self.tokens.len() - 1 - usize::try_from(back).unwrap()]
         });

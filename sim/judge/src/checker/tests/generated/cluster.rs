@@ -1,5 +1,5 @@
-//! What the cluster does with the calls, as the rules say: members lag and restart, tokens are looked up and passwords
-//! compared where the member stands, entries come into the log late.
+//! The generated cluster, which handles calls correctly. Members lag and restart, look up tokens and compare passwords
+//! in their own state, and commit entries late.
 
 use super::clients::{Client, Stage};
 use super::{RULES, Run};
@@ -17,7 +17,7 @@ impl Run {
         }
     }
 
-    /// The cluster reports a use of a token, or expires it: too late for its last use, or because it is time.
+    /// Commits a refresh or an expiry of a recent token. The expiry is either due, or outdated by a later refresh.
     pub(super) fn own_entry(&mut self) {
         let back = self.random.below((self.tokens.len() as u64).min(6));
         let login = self.tokens[self.tokens.len() - 1 - usize::try_from(back).unwrap()];
@@ -30,7 +30,7 @@ impl Run {
                 self.script.expire(login, count)
             }
             _ => {
-                // Who applies it at once can tell the time from there.
+                // The refresh time is known only if some member applies the entry at once.
                 if self.script.lagging.len() < usize::try_from(MEMBERS).unwrap() {
                     self.reported_ms.insert(login, now_ms + 10);
                 } else {
@@ -79,11 +79,11 @@ impl Run {
         }
     }
 
-    /// Compares a login's password behind a barrier.
+    /// Compares a login's password once the member has caught up, as after a ReadIndex.
     fn compare(&mut self, call: u64, member: u64, user: &str, password: &str) -> Stage {
         let index = self.script.applied(member);
         if index < self.script.index() && !self.skips_barrier {
-            return Stage::Sent(call); // The member waits.
+            return Stage::Sent(call); // The member has not caught up yet.
         }
         let state = &self.script.states[usize::try_from(index).unwrap()];
         let accounts = state.accounts().clone();
@@ -109,7 +109,7 @@ impl Run {
         Stage::Idle
     }
 
-    /// Looks a write's token up in the member's own state.
+    /// Looks up a write's token in the member's local state.
     fn resolve(&mut self, call: u64, member: u64, token: Option<u64>) -> Stage {
         let applied = self.script.applied(member);
         if !self.knows(token, applied) {
@@ -129,13 +129,13 @@ impl Run {
         }
     }
 
-    /// Whether a member at `applied` has the token's login.
+    /// Whether a member at index `applied` has applied the token's login.
     pub(super) fn knows(&self, token: Option<u64>, applied: u64) -> bool {
         let issued = token.and_then(|token| self.script.model().token(token));
         issued.is_none_or(|issued| issued.index <= applied)
     }
 
-    /// Commits what was proposed; `None` for a login that has to start over.
+    /// Commits a proposal and returns its response, or `None` for a login that must be retried.
     pub(super) fn commit(&mut self, stage: Stage) -> Option<Answer> {
         match stage {
             Stage::Proposed {

@@ -1,5 +1,5 @@
-//! Random right histories: clients that overlap, members that lag and restart, answers that get lost, and a cluster that
-//! does what the rules say. The judge must let all of them pass, and must reject them once they are changed.
+//! Generates random correct histories, with concurrent clients, members that lag and restart, lost responses and a
+//! cluster that follows the model. The checker must accept all of them, and reject them once they are mutated.
 
 mod changed;
 mod clients;
@@ -16,12 +16,12 @@ use crate::verdict::VerdictKind;
 use clients::{Client, Stage};
 use std::collections::BTreeMap;
 
-/// Runs to generate; each has some hundred calls.
+/// Number of histories to generate. Each has a few hundred calls.
 const RUNS: u64 = 150;
-/// Moves in one run.
+/// Number of generator steps per history.
 const MOVES: usize = 900;
 
-/// Few tokens that live shortly, so that they expire and make room.
+/// Token limits with a short TTL and a small table, so that tokens expire and are evicted.
 pub(super) const RULES: TokenRules = TokenRules {
     ttl_ms: 100,
     per_user_max: 5,
@@ -29,19 +29,20 @@ pub(super) const RULES: TokenRules = TokenRules {
     drift_ppm: 0,
 };
 
+/// Generator of one random correct history.
 pub(super) struct Run {
     script: Script,
     random: Random,
     clients: Vec<Client>,
-    /// Proposals of calls that were given up; they may still come into the log.
+    /// Proposals of abandoned calls, which may still be committed.
     limbo: Vec<Stage>,
-    /// Answers of committed calls, and the indices at which they stand.
+    /// Log index and response of each committed call.
     answers: BTreeMap<u64, (u64, Answer)>,
-    /// Logins that gave a token, which any client may use.
+    /// Logins that issued a token. Any client may use these tokens.
     tokens: Vec<u64>,
-    /// When the last report of each login's token came into the log, milliseconds.
+    /// Time of the last refresh entry of each login's token, in milliseconds.
     reported_ms: BTreeMap<u64, u64>,
-    /// Whether logins compare passwords with their member's own state, as old as it is.
+    /// Whether logins skip ReadIndex and compare passwords with their member's possibly stale state.
     skips_barrier: bool,
 }
 
@@ -126,7 +127,7 @@ fn comparing_passwords_without_a_barrier_is_found() {
     for seed in 0..RUNS {
         let verdict = super::verdict_of(&Run::generate_with(seed, true));
         if verdict.kind != VerdictKind::Ok {
-            // Or the second opinion has found what the members' records hide.
+            // The property is `judge` if only the client-only cross-check finds the violation.
             let property = verdict.property.as_deref();
             assert!(
                 matches!(property, Some("P5" | "judge")),

@@ -1,9 +1,9 @@
-//! What is drawn: numbers, and the operations that clients ask for.
+//! Generates random numbers and random client operations.
 
 use crate::checker::tests::script::*;
 use crate::record::{Compare, GrantKind, Op, Operand};
 
-/// A small generator of its own (splitmix64), so that the tests are the same everywhere.
+/// A small RNG (splitmix64), so that the tests generate the same histories everywhere.
 pub(in crate::checker::tests) struct Random(pub(in crate::checker::tests) u64);
 
 impl Random {
@@ -24,7 +24,7 @@ impl Random {
         choices[usize::try_from(index).unwrap()]
     }
 
-    /// What a client asks for next.
+    /// Returns a random client operation.
     pub(super) fn op(&mut self) -> Op {
         let user = self.pick(&["root", "alice", "alice", "bob"]);
         let password = self.pick(&["r", "old", "new"]);

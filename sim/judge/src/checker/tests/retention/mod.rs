@@ -1,4 +1,4 @@
-//! Compactions that nobody asked for: in time, too early, too late, and where there should be none.
+//! Tests of automatic compaction: on time, too early, too late, and while it is disabled.
 
 use super::script::{Script, put};
 use super::{breaks, is_undecided, passes};
@@ -6,7 +6,7 @@ use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
-/// A cluster with a leader, which keeps this much.
+/// Returns a cluster with a leader and the given retention.
 fn script(retention: Option<Retention>) -> Script {
     let mut script = Script::new();
     script.retention = retention;
@@ -18,7 +18,7 @@ fn script(retention: Option<Retention>) -> Script {
     script
 }
 
-/// Writes revision 2 and, a second later, revision 3, and gives their calls.
+/// Writes revision 2 and, a second later, revision 3. Returns the two call numbers.
 fn write_two(script: &mut Script) -> [u64; 2] {
     let first = script.done("a", 1, None, put("/k", "1"));
     script.wait_ms(1_000);
@@ -27,7 +27,7 @@ fn write_two(script: &mut Script) -> [u64; 2] {
 
 #[test]
 fn what_is_older_than_the_retention_may_go() {
-    // Revision 2 was the newest one until a second ago, and revision 1 a second longer.
+    // At the compaction, revision 3 is one second old and revision 2 is two seconds old.
     for (ms, oldest, is_early) in [
         (900, 2, false),
         (1_900, 2, false),
@@ -76,10 +76,10 @@ fn a_cluster_that_was_told_nothing_compacts_nothing() {
 
 #[test]
 fn what_is_much_older_than_the_retention_must_go() {
-    // A second for what is kept, one until the next compaction, 300 ms for looks and 4 s for everything else.
+    // The limit is 1 s of retention, 1 s of compaction interval, 300 ms of sampling and 4 s of slack.
     for (retention, ms, due) in [
         (Retention::TimeMs(1_000), 6_300, 2),
-        // Revision 2 is kept, too, and so nothing must go before revision 3 is there.
+        // With a retention of two revisions, no compaction is due before revision 3 is written.
         (Retention::Revisions(2), 304_000, 1),
     ] {
         for (after_ms, is_late, is_disturbed) in [
@@ -140,7 +140,7 @@ fn a_compaction_is_decided_where_it_stands() {
     );
     is_undecided(&after("corrupt cluster"), "which the model does not know");
 
-    // What was compacted is gone, for whoever asks.
+    // A read at an automatically compacted revision is rejected.
     let mut script = script(Some(Retention::TimeMs(1)));
     write_two(&mut script);
     script.wait_ms(1_000);

@@ -1,14 +1,15 @@
-//! Clients with certificates: without a token, a call is whom the certificate names (P8), whatever became of the password.
+//! Tests of client certificates. A call without a token acts as the user in the certificate's CN (P8), regardless of
+//! password changes.
 
 use super::script::*;
 use super::{breaks, passes};
 use crate::model::Refusal;
 use crate::record::{Op, Reply, What};
 
-/// Under this number the script knows alice's certificate.
+/// Credential number of alice's certificate in the script.
 const CERTIFICATE: u64 = 1_000_000;
 
-/// A cluster with auth on, and a client whose certificate names alice.
+/// Returns a cluster with auth enabled and a client whose certificate names alice, and root's login.
 fn certified() -> (Script, u64) {
     let (mut script, root) = Script::with_auth();
     script.push(What::Certified {
@@ -19,7 +20,8 @@ fn certified() -> (Script, u64) {
     (script, root)
 }
 
-/// A call of that client, decided like this; its entry names alice, or nobody.
+/// Makes a call from the client with the certificate, with the given decision. The entry names alice if `is_named` is
+/// set, and no user otherwise.
 fn call(script: &mut Script, op: Op, decided: Result<(), Refusal>, is_named: bool) -> u64 {
     let call = script.invoke("service", 1, None, op);
     let request = script.propose(call);

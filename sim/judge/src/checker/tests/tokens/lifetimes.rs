@@ -1,11 +1,11 @@
-//! Tokens' ages and limits: expiry (P7, P17), reports of use (P7), room for later logins.
+//! Tests of simple tokens: expiry (P7, P17), refresh entries (P7), and eviction by later logins.
 
 use super::script::*;
 use super::{breaks, is_undecided, passes};
 use crate::model::Refusal;
 use crate::record::{Op, Reply, TokenRules, What};
 
-/// Lifetime of a token in these tests, milliseconds.
+/// Token TTL in these tests, in milliseconds.
 const TTL_MS: u64 = 60_000;
 
 fn rules() -> TokenRules {
@@ -15,7 +15,7 @@ fn rules() -> TokenRules {
     }
 }
 
-/// A cluster with auth on and a leader; alice has logged in.
+/// Returns a cluster with auth enabled and a leader, and root's and alice's logins.
 fn logged_in(rules: TokenRules) -> (Script, u64, u64) {
     let (mut script, root) = Script::with_auth_and_rules(rules);
     script.push(What::Role {
@@ -84,7 +84,7 @@ fn an_expiry_must_not_come_before_its_time() {
         "it lives at least 75000 ms from there",
     ];
     breaks(&history, "P7", &[alice], &words);
-    // A fast clock comes to the same reading sooner.
+    // A fast clock reaches the deadline sooner.
     passes(&early(74_000, 100_000).0);
     let (history, alice) = early(60_000, 100_000);
     breaks(&history, "P7", &[alice], &["was expired at index"]);
@@ -107,9 +107,9 @@ fn a_token_that_nobody_uses_must_end() {
     let (history, calls) = idle(&|_| {}, 0);
     let words = ["should have expired", "it lives at most 90000 ms"];
     breaks(&history, "P17", &calls, &words);
-    // A slow clock comes to the same reading later.
+    // A slow clock reaches the deadline later.
     passes(&idle(&|_| {}, 50_000).0);
-    // A fault, a restart or a change of leader begins the time anew.
+    // A fault, a restart or a leader change resets the timer.
     passes(&idle(&|script| script.push(fault("kill n2")), 0).0);
     let restart = |script: &mut Script| script.restart(2, script.index());
     passes(&idle(&restart, 0).0);
@@ -155,7 +155,7 @@ fn a_use_must_be_reported_in_time() {
     let (history, calls) = used(20_000, &|_, _| {});
     let words = ["no report of a use of it came into the log"];
     breaks(&history, "P7", &calls, &words);
-    // The login itself is a report.
+    // The login itself counts as a refresh.
     passes(&used(16_000, &|_, _| {}).0);
     let refresh = |script: &mut Script, alice: u64| {
         script.wait_ms(16_000);

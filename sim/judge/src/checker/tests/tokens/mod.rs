@@ -1,4 +1,4 @@
-//! Tokens: simple ones by their age and number, signed ones by what they claim; and certificates.
+//! Tests of credentials: the expiry and limits of simple tokens, the claims of JWTs, and client certificates.
 
 mod certified;
 mod lifetimes;

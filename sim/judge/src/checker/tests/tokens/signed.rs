@@ -1,16 +1,16 @@
-//! Signed tokens: what they claim is held against the auth revision (P6, P18), their time against the clock of the member
-//! that was asked (P7, P17).
+//! Tests of JWTs. The claimed auth revision is checked against the state (P6, P18), and the expiry time against the
+//! clock of the member that handles the call (P7, P17).
 
 use super::script::*;
 use super::{breaks, passes};
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Signed, SignedRules, What};
 
-/// Lifetime of a token in these tests.
+/// JWT TTL in these tests, in milliseconds.
 const TTL_MS: i64 = 10_000;
 
 impl Script {
-    /// A whole login that gives a signed token, which claims this auth revision and lives for so long.
+    /// Performs a login that issues a JWT which claims auth revision `revision` and is valid for `lives_ms`.
     fn log_in_signed(
         &mut self,
         member: u64,
@@ -23,7 +23,8 @@ impl Script {
         call
     }
 
-    /// A token that somebody outside of the cluster signs, and the call that told the auth revision.
+    /// Records a JWT that is signed outside the cluster. Returns the AuthStatus call that supplied its auth revision
+    /// and identifies it.
     fn signed_outside(&mut self, user: &str, revision: u64, lives_ms: i64) -> u64 {
         let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
         self.sign(call, user, revision, lives_ms);
@@ -35,7 +36,8 @@ impl Script {
         call
     }
 
-    /// What a call hears that was refused: taken for nobody, whoever has a token hears that it is no good.
+    /// Maps a rejection to the error that the client receives. A caller whose token was ignored gets an invalid-token
+    /// error.
     pub(in crate::checker::tests) fn told(&self, call: u64, refusal: Refusal) -> Refusal {
         let has_token = |what: &What| matches!(what, What::Invoke { call: number, token: Some(_), .. } if *number == call);
         match refusal {
@@ -58,7 +60,7 @@ impl Script {
     }
 }
 
-/// A cluster with auth on, whose third member cannot sign; root and alice have logged in.
+/// Returns a cluster with auth enabled and JWTs, and root's and alice's logins. Member 3 can only verify JWTs.
 fn logged_in() -> (Script, u64, u64) {
     let mut script = Script::new();
     script.signed = Some(SignedRules {
@@ -166,7 +168,7 @@ fn a_token_lives_as_long_as_the_signers_clock_says() {
     passes(&script.history());
 }
 
-/// From now on the member's time of day is so far ahead.
+/// Sets the member's wall clock ahead by `ahead_ms` from now on.
 fn set_clock(script: &mut Script, member: u64, ahead_ms: i64) {
     script.push(What::Clock {
         member,
@@ -184,7 +186,7 @@ fn a_token_is_over_where_the_clock_says_so_and_nowhere_else() {
     script.end(early, Err(Refusal::InvalidToken));
     let mut wrong = script.clone().history();
     passes(&wrong);
-    // The same refusal at a member whose clock is right.
+    // The same error is a violation on a member whose clock is correct.
     for event in &mut wrong.events {
         if let What::Invoke { call, member, .. } = &mut event.what
             && *call == early
@@ -210,7 +212,7 @@ fn tokens_signed_outside_are_good_for_whom_they_name() {
     let now = revision(&script);
     let minted = script.signed_outside("alice", now, TTL_MS);
     script.done("alice", 3, Some(minted), put("/app/x", "1"));
-    // One of a revision that has not come yet, and one of before the user's last password.
+    // A JWT is invalid if it claims a future auth revision, or one from before the user's last password change.
     let future = script.signed_outside("alice", now + 2, TTL_MS);
     let call = script.invoke("alice", 3, Some(future), put("/app/x", "2"));
     script.end(call, Err(Refusal::InvalidToken));
@@ -242,7 +244,7 @@ fn a_member_that_only_verifies_signs_for_nobody() {
 
 #[test]
 fn a_signed_token_names_its_user_also_where_auth_is_still_off() {
-    // A write that was sent before auth was switched on, and stands behind that.
+    // The write is sent before auth is enabled and is committed afterwards.
     let late_write = |is_named| {
         let mut script = Script::new();
         script.signed = Some(SignedRules {
@@ -290,7 +292,7 @@ fn a_local_read_is_refused_as_old_in_the_state_that_its_member_shows() {
     script.done("root", 1, Some(root), user_add("bob", "b"));
     let old = script.index();
     script.done("root", 1, Some(root), change_password("alice", "new"));
-    // The member has applied the change of the password, and does not show it yet.
+    // The member has applied the password change, but has not published that view yet.
     let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
     script.push(What::Served {
         member: 2,
@@ -303,7 +305,7 @@ fn a_local_read_is_refused_as_old_in_the_state_that_its_member_shows() {
 
 #[test]
 fn whoever_is_taken_for_nobody_hears_that_the_token_is_no_good() {
-    // The token's time is over, and its bearer asks a member that has not heard yet that auth is on.
+    // The JWT has expired, and the member that handles the call has not yet applied AuthEnable.
     let ignored = |told| {
         let (mut script, _, alice) = logged_in();
         let now = revision(&script);
