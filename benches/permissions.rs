@@ -12,10 +12,10 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 /// Number of ranges granted to the user in the small case.
-const FEW: usize = 10;
-const MANY: usize = 10_000;
+const FEW_RANGES: usize = 10;
+const MANY_RANGES: usize = 10_000;
 
-/// Maximum cost of a check with [`MANY`] ranges, as a multiple of the cost with [`FEW`].
+/// Maximum cost of a check with [`MANY_RANGES`] ranges, as a multiple of the cost with [`FEW_RANGES`].
 const RATIO_MAX: f64 = 3.0;
 
 /// Number of checks per measurement. Large enough to spread over many ranges, so that more than one lookup path is in
@@ -27,14 +27,14 @@ const CHECKS: usize = 2_000;
 const ROUNDS: usize = 1_000;
 
 /// A state in which `alice` is granted a number of disjoint ranges, and the range requests to check against that state.
-struct Setting {
+struct PermissionFixture {
     state: State,
     caller: Caller,
-    questions: Vec<Range>,
+    requests: Vec<Range>,
 }
 
-impl Setting {
-    fn new(ranges: usize) -> Setting {
+impl PermissionFixture {
+    fn new(ranges: usize) -> PermissionFixture {
         let range = |at: usize| RawRange {
             key: format!("/tenants/{at:06}/").into(),
             range_end: format!("/tenants/{at:06}0").into(),
@@ -57,25 +57,25 @@ impl Setting {
             ..Image::default()
         };
         // The stride is coprime with the number of ranges, so the requests visit the ranges in a scattered order.
-        let question = |at: usize| Range {
+        let request = |at: usize| Range {
             range: range(at * 7919 % ranges),
             ..Range::default()
         };
-        Setting {
+        PermissionFixture {
             state: State::restore(image),
             caller: Caller {
                 identity: Identity::User("alice".into(), Credential::Certificate),
                 auth_revision: 0,
             },
-            questions: (0..CHECKS).map(question).collect(),
+            requests: (0..CHECKS).map(request).collect(),
         }
     }
 
     /// Checks the permission for each request once.
-    fn ask(&self) {
-        for question in &self.questions {
-            let answer = self.state.permit_range(&self.caller, black_box(question));
-            assert!(answer.is_ok(), "she holds that range");
+    fn check_all(&self) {
+        for request in &self.requests {
+            let result = self.state.permit_range(&self.caller, black_box(request));
+            assert!(result.is_ok(), "she holds that range");
         }
     }
 
@@ -83,7 +83,7 @@ impl Setting {
     #[expect(clippy::cast_precision_loss, reason = "a small number")]
     fn measure(&self) -> f64 {
         let start = Instant::now();
-        self.ask();
+        self.check_all();
         start.elapsed().as_secs_f64() * 1e9 / CHECKS as f64
     }
 }
@@ -93,23 +93,23 @@ impl Setting {
     reason = "the figures are what this program is for"
 )]
 fn main() -> ExitCode {
-    let settings = [FEW, MANY].map(Setting::new);
+    let fixtures = [FEW_RANGES, MANY_RANGES].map(PermissionFixture::new);
     let mut criterion = Criterion::default().configure_from_args();
     let mut group = criterion.benchmark_group("2,000 permission checks");
-    for (ranges, setting) in [FEW, MANY].into_iter().zip(&settings) {
+    for (ranges, fixture) in [FEW_RANGES, MANY_RANGES].into_iter().zip(&fixtures) {
         let id = BenchmarkId::new("ranges", ranges);
-        group.bench_function(id, |bencher| bencher.iter(|| setting.ask()));
+        group.bench_function(id, |bencher| bencher.iter(|| fixture.check_all()));
     }
     group.finish();
     // Alternate between the two cases, so that other load on the machine affects both equally.
     let (mut few, mut many) = (f64::INFINITY, f64::INFINITY);
     for _ in 0..ROUNDS {
-        few = few.min(settings[0].measure());
-        many = many.min(settings[1].measure());
+        few = few.min(fixtures[0].measure());
+        many = many.min(fixtures[1].measure());
     }
     let ratio = many / few;
     println!(
-        "a check with {FEW} ranges takes {few:.0} ns, one with {MANY} {many:.0} ns: {ratio:.2} times as long, \
+        "a check with {FEW_RANGES} ranges takes {few:.0} ns, one with {MANY_RANGES} {many:.0} ns: {ratio:.2} times as long, \
          {RATIO_MAX} at most"
     );
     if ratio > RATIO_MAX {

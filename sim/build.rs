@@ -21,10 +21,10 @@ const SOURCES: [&str; 12] = [
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    tell_commit();
+    emit_commit();
 }
 
-fn tell_commit() {
+fn emit_commit() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     // In a source copy without its own repository, git would report the commit of an enclosing one.
     if git(&root, &["rev-parse", "--show-prefix"]).is_none_or(|prefix| !prefix.is_empty()) {
@@ -35,9 +35,10 @@ fn tell_commit() {
     };
     // Git's reflog records every move of HEAD. Git resolves the paths, because in a worktree `.git` is a file and both
     // are stored elsewhere.
-    let moved = ["HEAD", "logs/HEAD"].map(|name| git(&root, &["rev-parse", "--git-path", name]));
-    let moved = moved.into_iter().flatten().map(PathBuf::from);
-    for path in moved.chain(SOURCES.map(PathBuf::from)) {
+    let head_files =
+        ["HEAD", "logs/HEAD"].map(|name| git(&root, &["rev-parse", "--git-path", name]));
+    let head_files = head_files.into_iter().flatten().map(PathBuf::from);
+    for path in head_files.chain(SOURCES.map(PathBuf::from)) {
         let path = root.join(path);
         // Cargo treats a missing path as always changed.
         if path.exists() {

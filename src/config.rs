@@ -6,6 +6,8 @@ use sha2::{Digest, Sha256};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+pub use crate::deprecated::config::*;
+
 /// Default lifetime of a simple token after its last use, the same as etcd's `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 
@@ -70,7 +72,7 @@ impl Default for ClientRules {
 
 /// Schedule of corruption checks, which compare a member's state with that of its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Comparisons {
+pub struct CorruptionCheckConfig {
     /// Whether the member runs a check at startup, before it serves clients.
     pub at_start: bool,
     /// Interval between the leader's periodic checks. Zero disables them.
@@ -79,7 +81,7 @@ pub struct Comparisons {
 
 /// Default schedule of corruption checks: once a minute. etcd disables the check by default because it has to read all
 /// data; here a check costs one small RPC per member.
-pub const COMPARISONS: Comparisons = Comparisons {
+pub const COMPARISONS: CorruptionCheckConfig = CorruptionCheckConfig {
     at_start: false,
     every: Duration::from_secs(60),
 };
@@ -120,7 +122,7 @@ impl Member {
             name: name.to_owned(),
             peer_address: peer_address.to_owned(),
         };
-        member.id = id_of(&["member", member.first_address(), cluster_token]);
+        member.id = hash_to_id(&["member", member.first_address(), cluster_token]);
         member
     }
 
@@ -140,11 +142,11 @@ pub fn cluster_id(members: &[Member], cluster_token: &str) -> u64 {
     addresses.sort_unstable();
     let mut parts = vec!["cluster", cluster_token];
     parts.extend(addresses);
-    id_of(&parts)
+    hash_to_id(&parts)
 }
 
 /// Hashes `parts` into an id. The id is never 0, which raft reserves for "no member".
-fn id_of(parts: &[&str]) -> u64 {
+fn hash_to_id(parts: &[&str]) -> u64 {
     let mut hash = Sha256::new();
     for part in parts {
         // The length prefix keeps the boundaries between parts unambiguous.
@@ -212,14 +214,14 @@ pub struct Config {
     /// Target size of one snapshot part, in bytes. A single row may exceed it. Simulations use small parts.
     pub snapshot_part_bytes: usize,
     /// Schedule of corruption checks.
-    pub comparisons: Comparisons,
+    pub comparisons: CorruptionCheckConfig,
 }
 
 /// Optional configuration of a member, in addition to the required [`Config`]. Fields may be added, so start from the
 /// default value and modify it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Extras {
+pub struct ExtraConfig {
     /// Settings for client connections.
     pub clients: ClientRules,
     /// Retention of the automatic compactions that this member proposes as leader. The value may differ between
@@ -236,12 +238,12 @@ pub struct Extras {
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub yields_to_defragment: bool,
     /// Version that the member advertises, and its assumption about the versions of its peers.
-    pub age: Age,
+    pub age: VersionConfig,
 }
 
 /// Version settings of a member, for rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Age {
+pub struct VersionConfig {
     /// Version that the member advertises to its peers. The cluster version does not rise above it.
     pub version: Version,
     /// Whether the other initial members of the cluster may run a different version. A real member cannot know this
@@ -249,18 +251,18 @@ pub struct Age {
     pub beside_others: bool,
 }
 
-impl Default for Age {
-    fn default() -> Age {
-        Age {
+impl Default for VersionConfig {
+    fn default() -> VersionConfig {
+        VersionConfig {
             version: Version::CURRENT,
             beside_others: !cfg!(simulated),
         }
     }
 }
 
-impl Age {
+impl VersionConfig {
     /// Returns the version of a new cluster with the given number of members.
-    pub(crate) fn of_cluster(self, members: usize) -> Version {
+    pub(crate) fn initial_cluster_version(self, members: usize) -> Version {
         match self.beside_others && members > 1 {
             true => Version::OLDEST,
             false => self.version,
@@ -319,7 +321,7 @@ impl Config {
 #[cfg(test)]
 impl Config {
     /// Returns a default configuration for tests, without listeners.
-    pub(crate) fn of_test(member_id: u64, members: Vec<Member>) -> Config {
+    pub(crate) fn for_test(member_id: u64, members: Vec<Member>) -> Config {
         let own = members.iter().find(|member| member.id == member_id);
         Config {
             joins: false,
@@ -353,7 +355,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_derived_from_addresses_and_the_cluster_token() {
+    fn member_id_is_derived_from_first_address_and_cluster_token() {
         let one = Member::new("a", "10.0.0.1:2380", "token");
         assert_eq!(one.id, Member::new("renamed", "10.0.0.1:2380", "token").id);
         assert_ne!(one.id, Member::new("a", "10.0.0.2:2380", "token").id);
@@ -366,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_id_does_not_depend_on_the_order_of_members() {
+    fn cluster_id_does_not_depend_on_member_order() {
         let one = Member::new("a", "10.0.0.1:2380", "token");
         let two = Member::new("b", "10.0.0.2:2380", "token");
         let both = cluster_id(&[one.clone(), two.clone()], "token");

@@ -13,9 +13,9 @@ mod api;
 pub mod bolt;
 pub mod config;
 pub mod credential;
-pub mod mail;
 #[cfg(feature = "manual")]
 pub mod manual;
+pub mod message_hooks;
 mod metrics;
 pub mod node;
 pub mod observer;
@@ -27,3 +27,9 @@ pub mod state;
 pub mod storage;
 pub mod window;
 mod wire;
+
+// Former names of public items.
+mod deprecated;
+#[doc(hidden)]
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use deprecated::mail;

@@ -9,11 +9,13 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+pub use crate::deprecated::manual::*;
+
 /// Writes the man pages and shell completions if the program was run as `PROGRAM manual DIRECTORY`, and returns the
 /// exit code. Returns `None` for any other command line.
-pub fn asked_for(command: Command) -> Option<ExitCode> {
-    let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let [first, directory] = words.as_slice() else {
+pub fn generate_if_requested(command: Command) -> Option<ExitCode> {
+    let args: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let [first, directory] = args.as_slice() else {
         return None;
     };
     if first != "manual" {

@@ -1,11 +1,13 @@
 //! Hooks through which a member reports events. The simulator records the events in its history; a real server ignores
 //! them. An observer must not affect the member, so it never blocks and never fails.
 
-use crate::state::{Applied, Command, Meta, Op};
+use crate::state::{AppliedEntry, Command, Meta, Op};
+
+pub use crate::deprecated::observer::*;
 
 /// An event that a member reports to its [`Observer`].
 #[derive(Clone, Copy, Debug)]
-pub enum Observed<'a> {
+pub enum ObservedEvent<'a> {
     /// The member has loaded its store.
     Started {
         /// The member's raft id.
@@ -51,7 +53,7 @@ pub enum Observed<'a> {
         /// The entry's command; `None` for an entry that raft created itself.
         command: Option<&'a Command>,
         /// Result and effects of the entry.
-        applied: &'a Applied,
+        applied: &'a AppliedEntry,
         /// Metadata of the state after the entry.
         meta: Meta,
     },
@@ -96,7 +98,7 @@ pub enum Observed<'a> {
 /// Receives the events of one member.
 pub trait Observer: Send + Sync + 'static {
     /// Records `event`.
-    fn observe(&self, event: Observed<'_>);
+    fn observe(&self, event: ObservedEvent<'_>);
 
     /// Called when the member sends its vote for `candidate` in `term`. The vote must survive any later restart.
     fn voted(&self, _term: u64, _candidate: u64) {}
@@ -107,8 +109,8 @@ pub trait Observer: Send + Sync + 'static {
 
 /// An [`Observer`] that ignores all events.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unobserved;
+pub struct NoopObserver;
 
-impl Observer for Unobserved {
-    fn observe(&self, _event: Observed<'_>) {}
+impl Observer for NoopObserver {
+    fn observe(&self, _event: ObservedEvent<'_>) {}
 }

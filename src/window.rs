@@ -4,7 +4,7 @@
 
 /// A point in the server where the simulator can add a delay, named after the steps before and after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Window {
+pub enum DelayWindow {
     /// In a login, after the password is verified and before the `Authenticate` entry is proposed.
     PasswordCheckedToProposed,
     /// In a request, after the token is resolved and before the entry is proposed.
@@ -20,26 +20,26 @@ pub enum Window {
     SnapshotPartToNext,
 }
 
-impl Window {
+impl DelayWindow {
     /// All delay windows, in the order of the coverage table.
-    pub const ALL: [Window; 6] = [
-        Window::PasswordCheckedToProposed,
-        Window::TokenResolvedToProposed,
-        Window::ReadIndexToCheck,
-        Window::CheckToRead,
-        Window::CommitToPublish,
-        Window::SnapshotPartToNext,
+    pub const ALL: [DelayWindow; 6] = [
+        DelayWindow::PasswordCheckedToProposed,
+        DelayWindow::TokenResolvedToProposed,
+        DelayWindow::ReadIndexToCheck,
+        DelayWindow::CheckToRead,
+        DelayWindow::CommitToPublish,
+        DelayWindow::SnapshotPartToNext,
     ];
 
     /// Returns the window's name in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
-            Window::PasswordCheckedToProposed => "password-checked-to-proposed",
-            Window::TokenResolvedToProposed => "token-resolved-to-proposed",
-            Window::ReadIndexToCheck => "read-index-to-check",
-            Window::CheckToRead => "check-to-read",
-            Window::CommitToPublish => "commit-to-publish",
-            Window::SnapshotPartToNext => "snapshot-part-to-next",
+            DelayWindow::PasswordCheckedToProposed => "password-checked-to-proposed",
+            DelayWindow::TokenResolvedToProposed => "token-resolved-to-proposed",
+            DelayWindow::ReadIndexToCheck => "read-index-to-check",
+            DelayWindow::CheckToRead => "check-to-read",
+            DelayWindow::CommitToPublish => "commit-to-publish",
+            DelayWindow::SnapshotPartToNext => "snapshot-part-to-next",
         }
     }
 }
@@ -47,39 +47,41 @@ impl Window {
 /// Waits for the delay that the simulator adds at `window` on member `member_id`. Returns immediately in a real build.
 #[cfg(not(simulated))]
 #[inline(always)]
-pub(crate) async fn pass(_window: Window, _member_id: u64) {}
+pub(crate) async fn pass(_window: DelayWindow, _member_id: u64) {}
 
 #[cfg(simulated)]
 pub(crate) use simulated::pass;
 #[cfg(simulated)]
-pub use simulated::{Stretch, stretch};
+pub use simulated::{WindowDelayFn, set_delay_fn};
+
+pub use crate::deprecated::window::*;
 
 #[cfg(simulated)]
 mod simulated {
-    use super::Window;
+    use super::DelayWindow;
     use std::cell::RefCell;
     use std::time::Duration;
 
     /// Callback that returns the delay for a window on the member with the given id. It is called on the simulation's
     /// thread each time a member passes a window.
-    pub type Stretch = Box<dyn FnMut(Window, u64) -> Duration>;
+    pub type WindowDelayFn = Box<dyn FnMut(DelayWindow, u64) -> Duration>;
 
     thread_local! {
-        static STRETCH: RefCell<Option<Stretch>> = const { RefCell::new(None) };
+        static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
     }
 
     /// Sets the callback that chooses window delays for the simulation on this thread. `None` disables delays.
-    pub fn stretch(decide: Option<Stretch>) {
-        STRETCH.set(decide);
+    pub fn set_delay_fn(decide: Option<WindowDelayFn>) {
+        WINDOW_DELAY.set(decide);
     }
 
-    pub(crate) async fn pass(window: Window, member_id: u64) {
-        let open = STRETCH.with_borrow_mut(|decide| match decide {
+    pub(crate) async fn pass(window: DelayWindow, member_id: u64) {
+        let delay = WINDOW_DELAY.with_borrow_mut(|decide| match decide {
             Some(decide) => decide(window, member_id),
             None => Duration::ZERO,
         });
-        if !open.is_zero() {
-            tokio::time::sleep(open).await;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
     }
 }

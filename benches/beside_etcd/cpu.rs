@@ -1,11 +1,11 @@
 //! CPU time of processes, used to split the cost of a call between the server and the clients that share its machine.
 
 /// Clock ticks per second in `/proc`. The value is the same on every Linux system.
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Returns the total user and system CPU time of `processes` since they started, in seconds.
 pub(crate) fn seconds(processes: &[u32]) -> f64 {
-    processes.iter().map(|process| ticks(*process)).sum::<f64>() / TICKS
+    processes.iter().map(|process| ticks(*process)).sum::<f64>() / TICKS_PER_SECOND
 }
 
 fn ticks(process: u32) -> f64 {

@@ -20,19 +20,19 @@ impl JsonClient {
             token: String::new(),
         };
         let login = format!(r#"{{"name":"{name}","password":"{password}"}}"#);
-        let answer = client.ask("/v3/auth/authenticate", &login).await;
-        let answer: serde_json::Value = serde_json::from_slice(&answer).unwrap();
-        client.token = answer["token"].as_str().unwrap().to_owned();
+        let response = client.post("/v3/auth/authenticate", &login).await;
+        let response: serde_json::Value = serde_json::from_slice(&response).unwrap();
+        client.token = response["token"].as_str().unwrap().to_owned();
         client
     }
 
     pub(crate) async fn put(&mut self, key: &str, value: &[u8]) {
         let [key, value] = [key.as_bytes(), value].map(|bytes| BASE64_STANDARD.encode(bytes));
         let put = format!(r#"{{"key":"{key}","value":"{value}"}}"#);
-        self.ask("/v3/kv/put", &put).await;
+        self.post("/v3/kv/put", &put).await;
     }
 
-    async fn ask(&mut self, path: &str, body: &str) -> Vec<u8> {
+    async fn post(&mut self, path: &str, body: &str) -> Vec<u8> {
         // etcd 3.4 rejects an empty token as invalid, so the header is omitted in that case.
         let token = match self.token.as_str() {
             "" => String::new(),

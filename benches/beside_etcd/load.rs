@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 const CLIENTS: [usize; 3] = [1, 16, 128];
 
 /// Number of measured rounds per server.
-const TURNS: usize = 5;
+const ROUNDS: usize = 5;
 
 /// Duration of one round.
-const TURN: Duration = Duration::from_millis(1500);
+const ROUND_DURATION: Duration = Duration::from_millis(1500);
 
 /// Number of distinct keys per client.
 const KEYS: usize = 100;
@@ -46,7 +46,7 @@ impl Call {
 }
 
 /// A client for the protocol that the measured call uses.
-enum Speaker {
+enum ProtocolClient {
     Grpc(Client),
     Json(JsonClient),
 }
@@ -63,25 +63,25 @@ impl std::fmt::Display for Call {
 }
 
 /// One of the two clusters under comparison.
-pub(crate) struct Server {
+pub(crate) struct MeasuredCluster {
     /// `host:port` of each member.
     pub(crate) addresses: Vec<String>,
     /// Process ID of each member.
     pub(crate) processes: Vec<u32>,
 }
 
-impl Server {
-    pub(crate) fn of(cluster: &Cluster) -> Server {
-        Server {
+impl MeasuredCluster {
+    pub(crate) fn of(cluster: &Cluster) -> MeasuredCluster {
+        MeasuredCluster {
             addresses: cluster.members.iter().map(Member::address).collect(),
-            processes: cluster.members.iter().map(Member::process).collect(),
+            processes: cluster.members.iter().map(Member::pid).collect(),
         }
     }
 }
 
 /// Measurements of one round.
 #[derive(Clone, Copy, Debug)]
-struct Figures {
+struct RoundStats {
     /// Calls per second.
     rate: f64,
     /// Median latency, in milliseconds.
@@ -89,38 +89,38 @@ struct Figures {
     /// 99th percentile of the latency, in milliseconds.
     p99: f64,
     /// CPU time of the servers per call, in microseconds.
-    served: f64,
+    server_cpu_us: f64,
     /// CPU time of the clients per call, in microseconds.
-    asked: f64,
+    client_cpu_us: f64,
 }
 
-impl Figures {
+impl RoundStats {
     /// Returns the median of each field over all rounds.
-    fn median(turns: &[Figures]) -> Figures {
-        let of = |figure: fn(&Figures) -> f64| median(turns.iter().map(figure).collect());
-        Figures {
-            rate: of(|turn| turn.rate),
-            p50: of(|turn| turn.p50),
-            p99: of(|turn| turn.p99),
-            served: of(|turn| turn.served),
-            asked: of(|turn| turn.asked),
+    fn median(rounds: &[RoundStats]) -> RoundStats {
+        let of = |figure: fn(&RoundStats) -> f64| median(rounds.iter().map(figure).collect());
+        RoundStats {
+            rate: of(|round| round.rate),
+            p50: of(|round| round.p50),
+            p99: of(|round| round.p99),
+            server_cpu_us: of(|round| round.server_cpu_us),
+            client_cpu_us: of(|round| round.client_cpu_us),
         }
     }
 }
 
-impl std::fmt::Display for Figures {
+impl std::fmt::Display for RoundStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
             "{:>9.0} {:>8.2} {:>8.2} {:>6.0} + {:>4.0}",
-            self.rate, self.p50, self.p99, self.served, self.asked
+            self.rate, self.p50, self.p99, self.server_cpu_us, self.client_cpu_us
         )
     }
 }
 
 /// Transfers leadership to the first member. A single client connects to that member, so without the transfer it would
 /// be random whether its requests have to be forwarded.
-async fn place_leader(addresses: &[String]) {
+async fn make_first_member_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
         let member = Client::anonymous(address);
@@ -136,9 +136,9 @@ async fn place_leader(addresses: &[String]) {
 }
 
 /// Enables auth and creates a user who may read and write the keys of this benchmark.
-fn guard(addresses: &[String]) {
+fn enable_auth(addresses: &[String]) {
     block_on(async {
-        place_leader(addresses).await;
+        make_first_member_leader(addresses).await;
         let admin = Client::anonymous(&addresses[0]);
         for (name, role) in [("root", "root"), ("alice", "writer")] {
             let user = pb::AuthUserAddRequest {
@@ -147,9 +147,9 @@ fn guard(addresses: &[String]) {
                 ..Default::default()
             };
             admin.user_add(user).await.unwrap();
-            let name_of_role = role.to_owned();
+            let role_name = role.to_owned();
             admin
-                .role_add(pb::AuthRoleAddRequest { name: name_of_role })
+                .role_add(pb::AuthRoleAddRequest { name: role_name })
                 .await
                 .unwrap();
             let (user, role) = (name.to_owned(), role.to_owned());
@@ -173,37 +173,39 @@ fn guard(addresses: &[String]) {
 }
 
 /// Measures `calls` on both servers and prints a table of the results. `other` is the name of the second server.
-pub(crate) fn table(calls: &[Call], servers: &[Server; 2], other: &str) {
-    servers.iter().for_each(|server| guard(&server.addresses));
+pub(crate) fn print_comparison(calls: &[Call], servers: &[MeasuredCluster; 2], other: &str) {
+    servers
+        .iter()
+        .for_each(|server| enable_auth(&server.addresses));
     let (members, other) = (servers[0].addresses.len(), format!("the same of {other}"));
     println!(
         "{members} member(s), {:<12} {:>40} {other:>40}",
         "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'"
     );
     for call in calls {
-        rows(*call, servers);
+        print_rows(*call, servers);
     }
 }
 
 /// Prints a row for each number of clients.
-fn rows(call: Call, servers: &[Server; 2]) {
+fn print_rows(call: Call, servers: &[MeasuredCluster; 2]) {
     for clients in CLIENTS {
-        let mut turns = [Vec::new(), Vec::new()];
-        for turn in 0..=TURNS {
-            for (server, figures) in servers.iter().zip(&mut turns) {
-                let new = block_on_many(take_turn(call, clients, server));
+        let mut rounds = [Vec::new(), Vec::new()];
+        for round in 0..=ROUNDS {
+            for (server, figures) in servers.iter().zip(&mut rounds) {
+                let new = block_on_multi_thread(run_round(call, clients, server));
                 // The first round is a warm-up and is not counted.
-                if turn > 0 {
+                if round > 0 {
                     figures.push(new);
                 }
             }
         }
-        let ratios = turns[0]
+        let ratios = rounds[0]
             .iter()
-            .zip(&turns[1])
+            .zip(&rounds[1])
             .map(|(ours, theirs)| ours.rate / theirs.rate);
         let ratio = median(ratios.collect());
-        let [ours, theirs] = turns.map(|turns| Figures::median(&turns));
+        let [ours, theirs] = rounds.map(|rounds| RoundStats::median(&rounds));
         let call = format!("{call:?}");
         println!("{call:<18} {clients:>10} {ours} {theirs} {ratio:>7.2}");
     }
@@ -214,65 +216,67 @@ fn median(mut figures: Vec<f64>) -> f64 {
     figures[figures.len() / 2]
 }
 
-fn block_on_many<T>(story: impl Future<Output = T>) -> T {
+fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .unwrap()
-        .block_on(story)
+        .block_on(future)
 }
 
-async fn take_turn(call: Call, clients: usize, server: &Server) -> Figures {
+async fn run_round(call: Call, clients: usize, server: &MeasuredCluster) -> RoundStats {
     let addresses = &server.addresses;
     let mut ready = Vec::new();
     for at in 0..clients {
         let address = &addresses[at % addresses.len()];
         ready.push(match call {
-            Call::JsonPut => Speaker::Json(JsonClient::logged_in(address, "alice", "secret").await),
+            Call::JsonPut => {
+                ProtocolClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
+            }
             _ => {
                 let client = Client::anonymous(address);
-                Speaker::Grpc(client.logged_in("alice", "secret").await)
+                ProtocolClient::Grpc(client.logged_in("alice", "secret").await)
             }
         });
     }
-    let spent = || {
+    let cpu_seconds = || {
         let own = std::process::id();
         (cpu::seconds(&server.processes), cpu::seconds(&[own]))
     };
-    let before = spent();
+    let before = cpu_seconds();
     let start = Instant::now();
-    let mut working = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for (at, mut client) in ready.into_iter().enumerate() {
-        working.spawn(async move {
-            let mut waits = Vec::new();
-            while start.elapsed() < TURN {
-                let key = format!("bench/{at}/{}", waits.len() % KEYS);
+        tasks.spawn(async move {
+            let mut latencies = Vec::new();
+            while start.elapsed() < ROUND_DURATION {
+                let key = format!("bench/{at}/{}", latencies.len() % KEYS);
                 let sent = Instant::now();
                 match &mut client {
-                    Speaker::Grpc(client) => act(call, client, key).await,
-                    Speaker::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
+                    ProtocolClient::Grpc(client) => send_call(call, client, key).await,
+                    ProtocolClient::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
                 }
-                waits.push(sent.elapsed());
+                latencies.push(sent.elapsed());
             }
-            waits
+            latencies
         });
     }
-    let mut waits: Vec<Duration> = working.join_all().await.into_iter().flatten().collect();
+    let mut latencies: Vec<Duration> = tasks.join_all().await.into_iter().flatten().collect();
     let seconds = start.elapsed().as_secs_f64();
-    let after = spent();
-    waits.sort();
-    let at = |share: usize| waits[waits.len() * share / 100].as_secs_f64() * 1000.0;
-    let count = u32::try_from(waits.len()).unwrap();
-    Figures {
+    let after = cpu_seconds();
+    latencies.sort();
+    let at = |percent: usize| latencies[latencies.len() * percent / 100].as_secs_f64() * 1000.0;
+    let count = u32::try_from(latencies.len()).unwrap();
+    RoundStats {
         rate: f64::from(count) / seconds,
         p50: at(50),
         p99: at(99),
-        served: (after.0 - before.0) * 1e6 / f64::from(count),
-        asked: (after.1 - before.1) * 1e6 / f64::from(count),
+        server_cpu_us: (after.0 - before.0) * 1e6 / f64::from(count),
+        client_cpu_us: (after.1 - before.1) * 1e6 / f64::from(count),
     }
 }
 
-async fn act(call: Call, client: &Client, key: String) {
+async fn send_call(call: Call, client: &Client, key: String) {
     let key = key.into();
     match call {
         Call::Put | Call::JsonPut => {

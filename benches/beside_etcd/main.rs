@@ -36,21 +36,21 @@ mod load;
 
 #[cfg(not(simulated))]
 fn main() {
-    use etcd::{Etcd, Version};
+    use etcd::{EtcdCluster, EtcdVersion};
     use harness::Cluster;
-    use load::{Call, Server, table};
+    use load::{Call, MeasuredCluster, print_comparison};
 
     const FLAGS: &[&str] = &["--bcrypt-cost=4"];
 
     let earlier = std::env::var_os("GATEHOUSE_EARLIER");
-    if earlier.is_none() && Version::installed().is_none() {
+    if earlier.is_none() && EtcdVersion::installed().is_none() {
         return;
     }
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let sizes: Vec<usize> = words.iter().filter_map(|word| word.parse().ok()).collect();
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
     let mut calls = Call::ALL.to_vec();
-    if calls.iter().any(|call| words.contains(&call.to_string())) {
-        calls.retain(|call| words.contains(&call.to_string()));
+    if calls.iter().any(|call| args.contains(&call.to_string())) {
+        calls.retain(|call| args.contains(&call.to_string()));
     }
     for members in if sizes.is_empty() { vec![1, 3] } else { sizes } {
         let ours = Cluster::start(members, FLAGS);
@@ -59,20 +59,20 @@ fn main() {
             for member in &mut theirs.members {
                 let mut command = std::process::Command::new(program);
                 command.args(member.command().get_args());
-                member.start_as(command);
+                member.start_with(command);
             }
             for member in &mut theirs.members {
-                member.serves(1);
+                member.wait_until_ready(1);
             }
-            let both = [Server::of(&ours), Server::of(&theirs)];
-            table(&calls, &both, "the earlier build");
+            let both = [MeasuredCluster::of(&ours), MeasuredCluster::of(&theirs)];
+            print_comparison(&calls, &both, "the earlier build");
         } else {
-            let etcd = Etcd::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
-            let theirs = Server {
+            let etcd = EtcdCluster::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
+            let theirs = MeasuredCluster {
                 addresses: etcd.addresses(),
-                processes: etcd.processes(),
+                processes: etcd.pids(),
             };
-            table(&calls, &[Server::of(&ours), theirs], "etcd");
+            print_comparison(&calls, &[MeasuredCluster::of(&ours), theirs], "etcd");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Measures the highest put latency while a single member compacts a million key versions.
 
 use crate::client::Client;
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::relay::LinkConfig;
+use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
@@ -19,12 +19,12 @@ const WRITERS: usize = 8;
 const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = RelayedClusterConfig {
         members: 1,
-        ..Setup::over(Link::with_round_trip_ms(0))
+        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(0))
     };
     let cluster = RelayedCluster::start(program, setup);
-    let client = cluster.client(cluster.formed().await?);
+    let client = cluster.client(cluster.wait_for_leader().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
     // The first sync of the store after the bulk load flushes everything that the load left in memory, however small
     // the compaction is. A small compaction triggers that sync here, so that it is reported separately.

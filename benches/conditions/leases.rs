@@ -1,8 +1,8 @@
 //! Renews 600 leases with a TTL of 5 s over one keep-alive stream, as the Go client does. The round trip between
 //! members takes 10 ms.
 
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::relay::LinkConfig;
+use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::lease_client::LeaseClient;
@@ -18,9 +18,9 @@ const TTL_S: i64 = 5;
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = Setup::over(Link::with_round_trip_ms(10));
+    let setup = RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(10));
     let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.formed().await?;
+    let leader = cluster.wait_for_leader().await?;
     let at_leader = renew(&cluster, leader).await;
     let at_follower = renew(&cluster, (leader + 1) % setup.members).await;
     Some(format!("leader: {at_leader}; follower: {at_follower}"))

@@ -1,7 +1,7 @@
 //! Measures clusters on links with low bandwidth or high latency.
 
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::relay::LinkConfig;
+use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -14,16 +14,16 @@ const DURATION: Duration = Duration::from_secs(8);
 
 /// Measures the latency of one 1 MB put at the leader, over links of 2 Mbit/s.
 pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
-    let link = Link {
+    let link = LinkConfig {
         bits_per_second: Some(2_000_000),
-        ..Link::with_round_trip_ms(10)
+        ..LinkConfig::with_round_trip_ms(10)
     };
-    let setup = Setup {
+    let setup = RelayedClusterConfig {
         election_ms: 5_000,
-        ..Setup::over(link)
+        ..RelayedClusterConfig::over(link)
     };
     let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.client(cluster.formed().await?);
+    let leader = cluster.client(cluster.wait_for_leader().await?);
     let start = Instant::now();
     let put = leader.set("large", &"v".repeat(1_000_000)).await;
     let seconds = start.elapsed().as_secs_f64();
@@ -36,25 +36,27 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
 /// Measures the time from the start of three members until each has served a linearizable read. The peers use TLS, and
 /// their round trip takes 600 ms.
 pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = RelayedClusterConfig {
         election_ms: 5_000,
         peer_tls: true,
-        ..Setup::over(Link::with_round_trip_ms(600))
+        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(600))
     };
     let start = Instant::now();
-    RelayedCluster::start(program, setup).formed().await?;
+    RelayedCluster::start(program, setup)
+        .wait_for_leader()
+        .await?;
     Some(format!("{:.1} s", start.elapsed().as_secs_f64()))
 }
 
 /// Measures the write throughput at the leader, in MB of values per second. The round trip between members takes 100
 /// ms.
 pub(crate) async fn throughput(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = RelayedClusterConfig {
         election_ms: 5_000,
-        ..Setup::over(Link::with_round_trip_ms(100))
+        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(100))
     };
     let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.formed().await?;
+    let leader = cluster.wait_for_leader().await?;
     let value = "v".repeat(VALUE_BYTES);
     let start = Instant::now();
     let write = async |writer: usize| {

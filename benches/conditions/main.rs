@@ -42,8 +42,8 @@ fn main() {
         Err(_) => println!("no etcd is installed (Debian: etcd-server)"),
     }
     let rows = ["leases", "large-put", "forming", "throughput", "compaction"];
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let is_named = |row: &&str| words.iter().any(|word| word == row);
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let is_named = |row: &&str| args.iter().any(|arg| arg == row);
     let all = !rows.iter().any(is_named);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for row in rows.into_iter().filter(|row| all || is_named(row)) {

@@ -2,9 +2,9 @@
 //! buffer the snapshot in memory. Then restores the snapshot and compares the duration with that of `etcdctl snapshot
 //! restore`.
 
-use crate::catch_up::{CALM, fill, waits};
-use crate::harness::{Cluster, Member, free_port, gatehouse, run_to_end};
-use crate::{block_on, keeps_below};
+use crate::catch_up::{BASELINE_DURATION, fill, p99_write_latency_during};
+use crate::harness::{Cluster, Member, free_port, gatehouse, run_to_exit};
+use crate::{block_on, check_below};
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,10 +16,10 @@ const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 10_000;
 
 /// Path of an in-memory file system.
-const MEMORY: &str = "/dev/shm";
+const TMPFS: &str = "/dev/shm";
 
 /// Maximum p99 write latency during the snapshot, as a multiple of the p99 before it.
-const SLOWER_MAX: f64 = 2.0;
+const P99_RATIO_MAX: f64 = 2.0;
 
 /// Maximum growth of the member's memory during the snapshot, in megabytes.
 const MEMORY_MAX: f64 = 100.0;
@@ -28,73 +28,73 @@ const MEMORY_MAX: f64 = 100.0;
 const ROUNDS: usize = 3;
 
 /// Measurements of one snapshot.
-struct Cost {
+struct SnapshotCost {
     /// Duration of the snapshot, in seconds.
-    took: f64,
+    seconds: f64,
     /// The p99 write latency before and during the snapshot, in seconds.
-    waits: [f64; 2],
+    p99_latencies: [f64; 2],
     /// Peak growth of the member's memory, in megabytes.
     memory: f64,
 }
 
-pub(crate) fn are_unnoticed() -> bool {
+pub(crate) fn run() -> bool {
     let cluster = Cluster::start(1, &["--quota-backend-bytes=-1"]);
     let member = &cluster.members[0];
     block_on(fill(member, KEYS, VALUE_BYTES));
     // A backup is normally saved on another machine, so saving it should use neither the member's disk nor its CPUs.
-    let elsewhere = TempDir::new_in(MEMORY).or_else(|_| TempDir::new());
-    let elsewhere = elsewhere.unwrap();
-    let file = elsewhere.path().join("snapshot.db");
-    let costs: Vec<Cost> = (0..ROUNDS).map(|_| save(member, &file)).collect();
-    let median = |figure: fn(&Cost) -> f64| {
+    let backup_dir = TempDir::new_in(TMPFS).or_else(|_| TempDir::new());
+    let backup_dir = backup_dir.unwrap();
+    let file = backup_dir.path().join("snapshot.db");
+    let costs: Vec<SnapshotCost> = (0..ROUNDS).map(|_| save(member, &file)).collect();
+    let median = |figure: fn(&SnapshotCost) -> f64| {
         let mut figures: Vec<f64> = costs.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
         figures[ROUNDS / 2]
     };
     let size = megabytes(std::fs::metadata(&file).unwrap().len());
-    let took = median(|cost| cost.took);
+    let took = median(|cost| cost.seconds);
     println!("a snapshot of {size:.0} MB took {took:.1} s");
     println!(
         "the slowest write of 100 waited {:.1} ms before, and {:.1} ms meanwhile",
-        median(|cost| cost.waits[0]) * 1e3,
-        median(|cost| cost.waits[1]) * 1e3
+        median(|cost| cost.p99_latencies[0]) * 1e3,
+        median(|cost| cost.p99_latencies[1]) * 1e3
     );
     let memory = median(|cost| cost.memory);
-    let small = keeps_below("megabytes that it cost the member", memory, MEMORY_MAX);
-    let slower = median(|cost| cost.waits[1] / cost.waits[0]);
-    let unnoticed = keeps_below("times the wait of before", slower, SLOWER_MAX);
-    let [ours, etcds] = restores(cluster.directory(), &file);
-    println!("restoring it took {ours:.1} s, and etcdctl {etcds:.1} s");
-    keeps_below("times etcdctl's restore", ours / etcds, 1.0) && small && unnoticed
+    let memory_ok = check_below("megabytes that it cost the member", memory, MEMORY_MAX);
+    let p99_ratio = median(|cost| cost.p99_latencies[1] / cost.p99_latencies[0]);
+    let latency_ok = check_below("times the wait of before", p99_ratio, P99_RATIO_MAX);
+    let [ours, etcdctl] = time_restores(cluster.directory(), &file);
+    println!("restoring it took {ours:.1} s, and etcdctl {etcdctl:.1} s");
+    check_below("times etcdctl's restore", ours / etcdctl, 1.0) && memory_ok && latency_ok
 }
 
-fn save(member: &Member, file: &Path) -> Cost {
-    let before = waits(member, |_| std::thread::sleep(CALM));
+fn save(member: &Member, file: &Path) -> SnapshotCost {
+    let before = p99_write_latency_during(member, |_| std::thread::sleep(BASELINE_DURATION));
     let resident = || member.memory_bytes("VmRSS");
-    let (memory_before, over) = (resident(), AtomicBool::new(false));
+    let (memory_before, done) = (resident(), AtomicBool::new(false));
     let start = Instant::now();
     let (during, memory) = std::thread::scope(|threads| {
-        let most = threads.spawn(|| {
-            let mut most = memory_before;
-            while !over.load(Ordering::Relaxed) {
-                most = most.max(resident());
+        let peak = threads.spawn(|| {
+            let mut peak = memory_before;
+            while !done.load(Ordering::Relaxed) {
+                peak = peak.max(resident());
                 std::thread::sleep(Duration::from_millis(20));
             }
-            most
+            peak
         });
-        let during = waits(member, |_| {
+        let during = p99_write_latency_during(member, |_| {
             let mut save = Command::new("nice");
             save.args(["-n19", "etcdctl", "--endpoints"]);
             save.env("ETCDCTL_API", "3");
             save.arg(member.address()).args(["snapshot", "save"]);
-            succeeds(save.arg(file));
+            assert_succeeds(save.arg(file));
         });
-        over.store(true, Ordering::Relaxed);
-        (during, most.join().unwrap())
+        done.store(true, Ordering::Relaxed);
+        (during, peak.join().unwrap())
     });
-    Cost {
-        took: start.elapsed().as_secs_f64(),
-        waits: [before, during],
+    SnapshotCost {
+        seconds: start.elapsed().as_secs_f64(),
+        p99_latencies: [before, during],
         memory: megabytes(memory - memory_before),
     }
 }
@@ -106,31 +106,31 @@ fn megabytes(bytes: u64) -> f64 {
 
 /// Returns the seconds that Gatehouse and etcdctl each take to restore a data directory from `file`. The two alternate,
 /// and the better of two runs counts.
-fn restores(directory: &Path, file: &Path) -> [f64; 2] {
+fn time_restores(directory: &Path, file: &Path) -> [f64; 2] {
     let mut best = [f64::INFINITY; 2];
     for round in 0..2 {
         for (at, best) in best.iter_mut().enumerate() {
-            let (mut command, words) = match at {
+            let (mut command, args) = match at {
                 0 => (gatehouse(), &["restore"][..]),
                 _ => (Command::new("etcdctl"), &["snapshot", "restore"][..]),
             };
             let peer = format!("http://127.0.0.1:{}", free_port());
-            let made = directory.join(format!("restored-{at}-{round}"));
-            command.env("ETCDCTL_API", "3").args(words).arg(file);
-            command.arg("--data-dir").arg(&made).arg("--name=m0");
+            let data_dir = directory.join(format!("restored-{at}-{round}"));
+            command.env("ETCDCTL_API", "3").args(args).arg(file);
+            command.arg("--data-dir").arg(&data_dir).arg("--name=m0");
             command.arg(format!("--initial-advertise-peer-urls={peer}"));
             command.arg(format!("--initial-cluster=m0={peer}"));
             let start = Instant::now();
-            succeeds(&mut command);
+            assert_succeeds(&mut command);
             *best = best.min(start.elapsed().as_secs_f64());
-            std::fs::remove_dir_all(made).unwrap();
+            std::fs::remove_dir_all(data_dir).unwrap();
         }
     }
     best
 }
 
-fn succeeds(command: &mut Command) {
+fn assert_succeeds(command: &mut Command) {
     let command = std::mem::replace(command, Command::new("true"));
-    let ended = run_to_end(command);
-    assert!(ended.status.success(), "{ended:?}");
+    let output = run_to_exit(command);
+    assert!(output.status.success(), "{output:?}");
 }

@@ -3,14 +3,14 @@
 
 use crate::client::Client;
 use crate::harness::{Cluster, Member, eventually};
-use crate::{block_on, keeps_below};
+use crate::{block_on, check_below};
 use gatehouse::pb::etcdserverpb as pb;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Number of entries that the lagging member has missed.
-const BEHIND: u64 = 100_000;
+const MISSED_ENTRIES: u64 = 100_000;
 
 const VALUE_BYTES: usize = 2_000;
 
@@ -23,48 +23,50 @@ const CLIENTS: usize = 8;
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Duration of the baseline latency measurement, taken before the member restarts.
-pub(crate) const CALM: Duration = Duration::from_secs(10);
+pub(crate) const BASELINE_DURATION: Duration = Duration::from_secs(10);
 
 /// Maximum lag, in entries, at which a member counts as caught up. It is not zero because clients keep writing.
-const NEAR: u64 = 1_000;
+const CAUGHT_UP_LAG_MAX: u64 = 1_000;
 
 /// Maximum peak memory of the lagging member, as a multiple of the snapshot size.
 const MEMORY_MAX: f64 = 2.0;
 
 /// Maximum p99 write latency during the catch-up, as a multiple of the baseline p99.
-const SLOWER_MAX: f64 = 5.0;
+const P99_RATIO_MAX: f64 = 5.0;
 
-pub(crate) fn is_unnoticed() -> bool {
+pub(crate) fn run() -> bool {
     let mut cluster = Cluster::start(3, &["--quota-backend-bytes=-1"]);
-    let away = leader(&cluster).map_or(0, |leader| (leader + 1) % 3);
-    cluster.members[away].kill();
+    let lagging_index = leader(&cluster).map_or(0, |leader| (leader + 1) % 3);
+    cluster.members[lagging_index].kill();
     let leader = eventually("a leader", || leader(&cluster));
-    block_on(fill(&cluster.members[leader], BEHIND, VALUE_BYTES));
+    block_on(fill(&cluster.members[leader], MISSED_ENTRIES, VALUE_BYTES));
     let size = block_on(status(&cluster.members[leader]))
         .unwrap()
         .db_size_in_use;
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
     let size = megabytes(u64::try_from(size).unwrap());
-    let before = waits(&cluster.members[leader], |_| std::thread::sleep(CALM));
+    let before = p99_write_latency_during(&cluster.members[leader], |_| {
+        std::thread::sleep(BASELINE_DURATION)
+    });
     let leaders_memory = cluster.members[leader].memory_bytes("VmRSS");
 
     let start = Instant::now();
-    let (behind, ahead) = pick(&mut cluster.members, away, leader);
-    behind.start();
-    let during = waits(ahead, |ahead| {
+    let (lagging, up_to_date) = two_members(&mut cluster.members, lagging_index, leader);
+    lagging.start();
+    let during = p99_write_latency_during(up_to_date, |up_to_date| {
         eventually("a member that has caught up", || {
             let applied = |member| Some(block_on(status(member)).ok()?.raft_applied_index);
-            (applied(behind)? + NEAR >= applied(ahead)?).then_some(())
+            (applied(lagging)? + CAUGHT_UP_LAG_MAX >= applied(up_to_date)?).then_some(())
         });
     });
     let took = start.elapsed().as_secs_f64();
-    let memory = megabytes(behind.memory_bytes("VmHWM"));
+    let memory = megabytes(lagging.memory_bytes("VmHWM"));
     println!(
-        "a member {BEHIND} entries behind caught up in {took:.1} s by a snapshot of {size:.0} MB"
+        "a member {MISSED_ENTRIES} entries behind caught up in {took:.1} s by a snapshot of {size:.0} MB"
     );
     println!(
         "its memory: {memory:.0} MB at most; the leader's: {:.0} MB at most, {:.0} MB before",
-        megabytes(ahead.memory_bytes("VmHWM")),
+        megabytes(up_to_date.memory_bytes("VmHWM")),
         megabytes(leaders_memory)
     );
     println!(
@@ -72,17 +74,17 @@ pub(crate) fn is_unnoticed() -> bool {
         before * 1e3,
         during * 1e3
     );
-    let log = behind.log();
+    let log = lagging.log();
     assert!(
         log.contains("installed a snapshot"),
         "it got the log:\n{log}"
     );
-    let small = keeps_below("its memory, times the snapshot", memory / size, MEMORY_MAX);
-    keeps_below("times the wait of before", during / before, SLOWER_MAX) && small
+    let memory_ok = check_below("its memory, times the snapshot", memory / size, MEMORY_MAX);
+    check_below("times the wait of before", during / before, P99_RATIO_MAX) && memory_ok
 }
 
 /// Borrows two different members, the first one mutably.
-fn pick(members: &mut [Member], first: usize, second: usize) -> (&mut Member, &Member) {
+fn two_members(members: &mut [Member], first: usize, second: usize) -> (&mut Member, &Member) {
     let [first, second] = members.get_disjoint_mut([first, second]).unwrap();
     (first, second)
 }
@@ -120,34 +122,34 @@ pub(crate) async fn fill(leader: &Member, keys: u64, bytes: usize) {
 }
 
 /// Returns the p99 latency of writes at `leader` while the given action runs, in seconds.
-pub(crate) fn waits(leader: &Member, what: impl FnOnce(&Member)) -> f64 {
-    let over = Arc::new(AtomicBool::new(false));
+pub(crate) fn p99_write_latency_during(leader: &Member, action: impl FnOnce(&Member)) -> f64 {
+    let done = Arc::new(AtomicBool::new(false));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build();
     let runtime = runtime.unwrap();
     let clients = (0..CLIENTS).map(|client| {
-        let (over, address) = (Arc::clone(&over), leader.address());
+        let (done, address) = (Arc::clone(&done), leader.address());
         runtime.spawn(async move {
             let (client, key) = (Client::anonymous(&address), format!("client/{client}"));
-            let mut waits = Vec::new();
-            while !over.load(Ordering::Relaxed) {
+            let mut latencies = Vec::new();
+            while !done.load(Ordering::Relaxed) {
                 let start = Instant::now();
                 client.set(&key, "value").await.unwrap();
-                waits.push(start.elapsed());
+                latencies.push(start.elapsed());
                 tokio::time::sleep(PAUSE).await;
             }
-            waits
+            latencies
         })
     });
     let clients: Vec<_> = clients.collect();
-    what(leader);
-    over.store(true, Ordering::Relaxed);
-    let mut waits = Vec::new();
+    action(leader);
+    done.store(true, Ordering::Relaxed);
+    let mut latencies = Vec::new();
     for client in clients {
-        waits.extend(runtime.block_on(client).unwrap());
+        latencies.extend(runtime.block_on(client).unwrap());
     }
-    waits.sort_unstable();
-    waits[waits.len() * 99 / 100].as_secs_f64()
+    latencies.sort_unstable();
+    latencies[latencies.len() * 99 / 100].as_secs_f64()
 }

@@ -14,10 +14,10 @@ pub(crate) const PARALLEL: usize = 8;
 
 const SECONDS_MAX: f64 = 5.0;
 
-pub(crate) fn are_fast() -> bool {
+pub(crate) fn run() -> bool {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     let seconds = block_on(async {
-        let root = guard(&cluster.addresses()).await;
+        let root = enable_auth(&cluster.addresses()).await;
         let start = Instant::now();
         let granting = (0..PARALLEL).map(|at| tokio::spawn(grant(root.clone(), at)));
         let granting: Vec<_> = granting.collect();
@@ -43,8 +43,8 @@ pub(crate) fn are_fast() -> bool {
 
 /// Creates `root`, and `alice` with a role that has no permissions, then enables auth. Returns a client logged in as
 /// root.
-pub(crate) async fn guard(address: &str) -> Client {
-    let anyone = Client::anonymous(address);
+pub(crate) async fn enable_auth(address: &str) -> Client {
+    let anonymous = Client::anonymous(address);
     for (name, role) in [("root", "root"), ("alice", "tenants")] {
         let (name, role) = (name.to_owned(), role.to_owned());
         let add = pb::AuthUserAddRequest {
@@ -52,14 +52,17 @@ pub(crate) async fn guard(address: &str) -> Client {
             name: name.clone(),
             ..Default::default()
         };
-        anyone.user_add(add).await.unwrap();
+        anonymous.user_add(add).await.unwrap();
         let add = pb::AuthRoleAddRequest { name: role.clone() };
-        anyone.role_add(add).await.unwrap();
+        anonymous.role_add(add).await.unwrap();
         let grant = pb::AuthUserGrantRoleRequest { user: name, role };
-        anyone.user_grant_role(grant).await.unwrap();
+        anonymous.user_grant_role(grant).await.unwrap();
     }
-    anyone.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
-    anyone.logged_in("root", "rootpw").await
+    anonymous
+        .auth_enable(pb::AuthEnableRequest {})
+        .await
+        .unwrap();
+    anonymous.logged_in("root", "rootpw").await
 }
 
 /// Grants every `PARALLEL`-th range, starting with range number `first`.

@@ -3,7 +3,7 @@
 
 use crate::client::Client;
 use crate::harness::Cluster;
-use crate::{block_on, holds};
+use crate::{block_on, check_at_least};
 use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 16;
@@ -12,10 +12,10 @@ const CLIENTS: usize = 16;
 const BCRYPT_COST: u32 = 10;
 
 /// Duration of each phase: long enough that the slowest 1 % of the puts are more than a few samples.
-const TIME: Duration = Duration::from_secs(30);
+const PHASE_DURATION: Duration = Duration::from_secs(30);
 
 /// Pause between two puts. Without a pause, the client would occupy a core that logins then cannot use.
-const REST: Duration = Duration::from_millis(10);
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// Minimum login rate, as a fraction of the rate at which all cores together can compare passwords.
 const SHARE_MIN: f64 = 0.9;
@@ -23,12 +23,12 @@ const SHARE_MIN: f64 = 0.9;
 /// Maximum p99 put latency during the logins, as a multiple of the p99 without logins.
 const P99_RATIO_MAX: f64 = 3.0;
 
-pub(crate) fn are_enough() -> bool {
+pub(crate) fn run() -> bool {
     let cluster = Cluster::start(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
     let address = cluster.addresses();
-    let before = seconds_of_a_comparison();
+    let before = seconds_per_bcrypt_verify();
     let (idle, busy, rate) = block_on(async {
-        crate::grants::guard(&address).await;
+        crate::grants::enable_auth(&address).await;
         let token = Client::anonymous(&address).login("root", "rootpw").await;
         let token = token.unwrap();
         let idle = p99_of_puts(&address, &token);
@@ -42,12 +42,12 @@ pub(crate) fn are_enough() -> bool {
         (idle, busy, rate)
     });
     // Measure again and average, because the machine's speed may have changed in the meantime.
-    let one = f64::midpoint(before, seconds_of_a_comparison());
+    let verify_seconds = f64::midpoint(before, seconds_per_bcrypt_verify());
     let cores = std::thread::available_parallelism().unwrap().get();
     #[expect(clippy::cast_precision_loss, reason = "small numbers")]
-    let possible = cores as f64 / one;
+    let max_rate = cores as f64 / verify_seconds;
     println!(
-        "logins a second of {CLIENTS} clients at cost {BCRYPT_COST}: {rate:.1}; {cores} cores compare {possible:.1}"
+        "logins a second of {CLIENTS} clients at cost {BCRYPT_COST}: {rate:.1}; {cores} cores compare {max_rate:.1}"
     );
     let ms = |time: Duration| time.as_secs_f64() * 1_000.0;
     println!(
@@ -55,9 +55,9 @@ pub(crate) fn are_enough() -> bool {
         ms(idle),
         ms(busy)
     );
-    let enough = holds(
+    let rate_ok = check_at_least(
         "share of the cores that logins use",
-        rate / possible,
+        rate / max_rate,
         SHARE_MIN,
     );
     let ratio = busy.as_secs_f64() / idle.as_secs_f64();
@@ -67,11 +67,11 @@ pub(crate) fn are_enough() -> bool {
         ""
     };
     println!("times the p99 of puts: {ratio:.1} (at most {P99_RATIO_MAX}){verdict}");
-    enough && ratio <= P99_RATIO_MAX
+    rate_ok && ratio <= P99_RATIO_MAX
 }
 
 /// Returns the median time of one bcrypt password comparison on an idle core, in seconds.
-fn seconds_of_a_comparison() -> f64 {
+fn seconds_per_bcrypt_verify() -> f64 {
     let hash = bcrypt::hash("rootpw", BCRYPT_COST).unwrap();
     let mut times: Vec<Duration> = (0..20)
         .map(|_| {
@@ -84,27 +84,27 @@ fn seconds_of_a_comparison() -> f64 {
     times[times.len() / 2].as_secs_f64()
 }
 
-/// Logs in repeatedly for `TIME`. Returns the logins per second.
+/// Logs in repeatedly for `PHASE_DURATION`. Returns the logins per second.
 async fn log_in(client: Client) -> f64 {
     let (start, mut logins) = (Instant::now(), 0.0);
-    while start.elapsed() < TIME {
+    while start.elapsed() < PHASE_DURATION {
         client.login("alice", "alicepw").await.unwrap();
         logins += 1.0;
     }
     logins / start.elapsed().as_secs_f64()
 }
 
-/// Puts for `TIME`, with a pause after each put, and returns the p99 latency. Runs on its own thread, as a separate
+/// Puts for `PHASE_DURATION`, with a pause after each put, and returns the p99 latency. Runs on its own thread, as a separate
 /// process would, so that the result reflects the server and not the scheduling of the login clients.
 fn p99_of_puts(address: &str, token: &str) -> Duration {
     let puts = async || {
-        let client = Client::anonymous(address).presenting("token", token);
+        let client = Client::anonymous(address).with_token("token", token);
         let (start, mut times) = (Instant::now(), Vec::new());
-        while start.elapsed() < TIME {
+        while start.elapsed() < PHASE_DURATION {
             let sent = Instant::now();
             client.set("key", "value").await.unwrap();
             times.push(sent.elapsed());
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(PAUSE).await;
         }
         times.sort_unstable();
         times[times.len() * 99 / 100]

@@ -48,11 +48,11 @@ use std::process::ExitCode;
 
 /// Name of the benchmark that runs only if it is selected explicitly, because it takes half an hour.
 #[cfg(not(simulated))]
-const LONG: &str = "million-logins";
+const LONG_BENCHMARK: &str = "million-logins";
 
 /// A function that runs one benchmark and returns whether it met its targets.
 #[cfg(not(simulated))]
-type Measure = fn() -> bool;
+type Benchmark = fn() -> bool;
 
 #[cfg(simulated)]
 fn main() -> ExitCode {
@@ -62,25 +62,25 @@ fn main() -> ExitCode {
 
 #[cfg(not(simulated))]
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
-    let parts: [(&str, Measure); 7] = [
-        ("puts", puts::are_enough),
-        ("watchers", watchers::hear_everything),
-        ("grants", grants::are_fast),
-        ("logins", logins::are_enough),
-        ("catch-up", catch_up::is_unnoticed),
-        ("backups", backups::are_unnoticed),
-        (LONG, million_logins::are_forgotten),
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
+    let benchmarks: [(&str, Benchmark); 7] = [
+        ("puts", puts::run),
+        ("watchers", watchers::run),
+        ("grants", grants::run),
+        ("logins", logins::run),
+        ("catch-up", catch_up::run),
+        ("backups", backups::run),
+        (LONG_BENCHMARK, million_logins::run),
     ];
-    let mut enough = true;
-    for (name, measure) in parts {
-        let is_named = words.iter().any(|word| *word == name);
-        if is_named || words.is_empty() && name != LONG {
-            enough &= measure();
+    let mut passed = true;
+    for (name, measure) in benchmarks {
+        let is_named = args.iter().any(|arg| *arg == name);
+        if is_named || args.is_empty() && name != LONG_BENCHMARK {
+            passed &= measure();
         }
     }
-    if enough {
+    if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -89,27 +89,27 @@ fn main() -> ExitCode {
 
 /// Runs a future to completion on a multi-threaded runtime.
 #[cfg(not(simulated))]
-fn block_on<T>(story: impl Future<Output = T>) -> T {
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
-    runtime.unwrap().block_on(story)
+    runtime.unwrap().block_on(future)
 }
 
 /// Prints a measurement with its lower bound, and returns whether the measurement reaches the bound.
 #[cfg(not(simulated))]
-fn holds(what: &str, figure: f64, least: f64) -> bool {
-    let keeps = figure >= least;
-    let verdict = if keeps { "" } else { ": NOT ENOUGH" };
-    println!("{what}: {figure:.1} (at least {least}){verdict}");
-    keeps
+fn check_at_least(label: &str, value: f64, min: f64) -> bool {
+    let passed = value >= min;
+    let verdict = if passed { "" } else { ": NOT ENOUGH" };
+    println!("{label}: {value:.1} (at least {min}){verdict}");
+    passed
 }
 
 /// Prints a measurement with its upper bound, and returns whether the measurement is below the bound.
 #[cfg(not(simulated))]
-fn keeps_below(what: &str, figure: f64, most: f64) -> bool {
-    let keeps = figure < most;
-    let verdict = if keeps { "" } else { ": TOO MUCH" };
-    println!("{what}: {figure:.1} (below {most}){verdict}");
-    keeps
+fn check_below(label: &str, value: f64, max: f64) -> bool {
+    let passed = value < max;
+    let verdict = if passed { "" } else { ": TOO MUCH" };
+    println!("{label}: {value:.1} (below {max}){verdict}");
+    passed
 }

@@ -3,14 +3,14 @@
 
 use crate::client::Client;
 use crate::harness::{Cluster, Member};
-use crate::{block_on, keeps_below};
+use crate::{block_on, check_below};
 use gatehouse::pb::etcdserverpb as pb;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Number of logins between two memory measurements. There are ten such batches.
-const TENTH: usize = 100_000;
+const BATCH_LOGINS: usize = 100_000;
 
 /// Number of logins before the first memory measurement.
 const WARM_UP: usize = 5_000;
@@ -29,38 +29,39 @@ const PAUSE: Duration = Duration::from_millis(10);
 const GROWTH_MAX: f64 = 256.0;
 
 /// Maximum p99 put latency in the last batch, as a multiple of the p99 in the first batch.
-const SLOWER_MAX: f64 = 2.0;
+const P99_RATIO_MAX: f64 = 2.0;
 
-pub(crate) fn are_forgotten() -> bool {
+pub(crate) fn run() -> bool {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     let member = &cluster.members[0];
-    let (grown, slower) = block_on(async {
-        let root = crate::grants::guard(&member.address()).await;
+    let (grown, p99_ratio) = block_on(async {
+        let root = crate::grants::enable_auth(&member.address()).await;
         let connections = connections(&root, &member.address()).await;
         log_in(&connections, WARM_UP).await;
         let before = mebibytes(member);
         println!("after {WARM_UP} logins: {before:.0} MiB");
-        let mut waits = Vec::new();
-        for tenth in 1..=10 {
+        let mut latencies = Vec::new();
+        for batch in 1..=10 {
             let start = Instant::now();
-            let wait = meanwhile(root.clone(), log_in(&connections, TENTH)).await;
+            let p99 =
+                p99_put_latency_during(root.clone(), log_in(&connections, BATCH_LOGINS)).await;
             println!(
                 "after {} more: {:.0} MiB; {:.0} logins a second, p99 of the puts {:.2} ms",
-                tenth * TENTH,
+                batch * BATCH_LOGINS,
                 mebibytes(member),
-                TENTH as f64 / start.elapsed().as_secs_f64(),
-                wait * 1e3
+                BATCH_LOGINS as f64 / start.elapsed().as_secs_f64(),
+                p99 * 1e3
             );
-            waits.push(wait);
+            latencies.push(p99);
         }
-        (mebibytes(member) - before, waits[9] / waits[0])
+        (mebibytes(member) - before, latencies[9] / latencies[0])
     });
-    let small = keeps_below("MiB that a million logins leave", grown, GROWTH_MAX);
-    keeps_below(
+    let memory_ok = check_below("MiB that a million logins leave", grown, GROWTH_MAX);
+    check_below(
         "times the p99 of the first tenth's puts",
-        slower,
-        SLOWER_MAX,
-    ) && small
+        p99_ratio,
+        P99_RATIO_MAX,
+    ) && memory_ok
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a figure to read")]
@@ -98,21 +99,21 @@ async fn log_in(connections: &[(String, Client)], times: usize) {
 }
 
 /// Returns the p99 latency of `client`'s puts while the given future runs, in seconds.
-async fn meanwhile(client: Client, others: impl Future<Output = ()>) -> f64 {
-    let over = Arc::new(AtomicBool::new(false));
-    let is_over = Arc::clone(&over);
+async fn p99_put_latency_during(client: Client, load: impl Future<Output = ()>) -> f64 {
+    let done = Arc::new(AtomicBool::new(false));
+    let is_done = Arc::clone(&done);
     let puts = tokio::spawn(async move {
-        let mut waits = Vec::new();
-        while !is_over.load(Ordering::Relaxed) {
+        let mut latencies = Vec::new();
+        while !is_done.load(Ordering::Relaxed) {
             let start = Instant::now();
             client.set("key", "value").await.unwrap();
-            waits.push(start.elapsed());
+            latencies.push(start.elapsed());
             tokio::time::sleep(PAUSE).await;
         }
-        waits.sort_unstable();
-        waits[waits.len() * 99 / 100].as_secs_f64()
+        latencies.sort_unstable();
+        latencies[latencies.len() * 99 / 100].as_secs_f64()
     });
-    others.await;
-    over.store(true, Ordering::Relaxed);
+    load.await;
+    done.store(true, Ordering::Relaxed);
     puts.await.unwrap()
 }

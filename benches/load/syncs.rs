@@ -8,13 +8,13 @@ use std::process::Command;
 use std::time::Duration;
 
 /// A running member whose syncs are counted.
-pub(crate) struct Counted {
+pub(crate) struct SyncCountingMember {
     pub(crate) cluster: Cluster,
 }
 
-impl Counted {
+impl SyncCountingMember {
     /// Starts a single-member cluster in which `delay` is added to each sync.
-    pub(crate) fn start(delay: Duration) -> Counted {
+    pub(crate) fn start(delay: Duration) -> SyncCountingMember {
         let mut cluster = Cluster::prepare(1, &[]);
         let library = cluster.directory().join("syncs.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/load/syncs.c");
@@ -33,8 +33,8 @@ impl Counted {
             ("SYNCS_DELAY_US", delay.as_micros().to_string()),
         ];
         member.start();
-        member.serves(1);
-        Counted { cluster }
+        member.wait_until_ready(1);
+        SyncCountingMember { cluster }
     }
 
     /// Returns the number of syncs so far.

@@ -19,10 +19,10 @@ const CHANGES: usize = 100;
 
 const KEY: &str = "watched";
 
-pub(crate) fn hear_everything() -> bool {
+pub(crate) fn run() -> bool {
     let cluster = Cluster::start(1, &[]);
     let address = cluster.addresses();
-    let (took, heard) = block_on(async {
+    let (took, complete) = block_on(async {
         let mut watchers = Vec::new();
         for _ in 0..WATCHERS / WATCHERS_PER_CONNECTION {
             let channel = Channel::new(&address, ChannelOptions::default());
@@ -33,22 +33,22 @@ pub(crate) fn hear_everything() -> bool {
         let start = Instant::now();
         let watchers: Vec<_> = watchers
             .into_iter()
-            .map(|watch| tokio::spawn(hear(watch)))
+            .map(|watch| tokio::spawn(receives_all_changes(watch)))
             .collect();
         let writer = Client::anonymous(&address);
         for value in 0..CHANGES {
             writer.set(KEY, &value.to_string()).await.unwrap();
         }
-        let mut heard = 0;
+        let mut complete = 0;
         for watcher in watchers {
-            heard += usize::from(watcher.await.unwrap());
+            complete += usize::from(watcher.await.unwrap());
         }
-        (start.elapsed().as_secs_f64(), heard)
+        (start.elapsed().as_secs_f64(), complete)
     });
     println!(
-        "{heard} of {WATCHERS} watchers of one key heard each of {CHANGES} changes, in {took:.2} s"
+        "{complete} of {WATCHERS} watchers of one key heard each of {CHANGES} changes, in {took:.2} s"
     );
-    heard == WATCHERS
+    complete == WATCHERS
 }
 
 async fn open(channel: &Channel) -> Streaming<pb::WatchResponse> {
@@ -61,19 +61,19 @@ async fn open(channel: &Channel) -> Streaming<pb::WatchResponse> {
     };
     let messages = tokio_stream::once(message).chain(tokio_stream::pending());
     let mut client = WatchClient::new(channel.clone());
-    let mut answers = client.watch(messages).await.unwrap().into_inner();
-    assert!(answers.message().await.unwrap().unwrap().created);
-    answers
+    let mut responses = client.watch(messages).await.unwrap().into_inner();
+    assert!(responses.message().await.unwrap().unwrap().created);
+    responses
 }
 
 /// Returns whether the watch delivers every change exactly once and in order.
-async fn hear(mut watch: Streaming<pb::WatchResponse>) -> bool {
+async fn receives_all_changes(mut watch: Streaming<pb::WatchResponse>) -> bool {
     let mut expected = 0..CHANGES;
     while !expected.is_empty() {
-        let Ok(Some(answer)) = watch.message().await else {
+        let Ok(Some(response)) = watch.message().await else {
             return false;
         };
-        for event in answer.events {
+        for event in response.events {
             let value = event.kv.unwrap_or_default().value;
             if Some(value.as_ref())
                 != expected

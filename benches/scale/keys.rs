@@ -14,7 +14,7 @@ const VALUE_BYTES: usize = 8;
 const PAGE: i64 = 500;
 
 /// Number of times that each request is sent. The median latency is reported.
-const TIMES: usize = 31;
+const REPETITIONS: usize = 31;
 
 pub(crate) fn measure() {
     println!(
@@ -28,9 +28,9 @@ pub(crate) fn measure() {
             let took = runtime.block_on(server.fill(before..size, VALUE_BYTES));
             let rate = (size - before) as f64 / took.as_secs_f64();
             before = size;
-            let [page, old, count] = runtime.block_on(reads(&server));
+            let [page, old, count] = runtime.block_on(read_latencies(&server));
             let memory = server.memory_bytes() >> 20;
-            let again = if SIZES.last() == Some(&size) {
+            let after_restart = if SIZES.last() == Some(&size) {
                 let took = server.restart().as_secs_f64();
                 format!("{} in {took:.1} s", server.memory_bytes() >> 20)
             } else {
@@ -38,7 +38,7 @@ pub(crate) fn measure() {
             };
             let name = server.name();
             println!(
-                "{name:<10} {size:>9} {page:>12.2} {old:>12.2} {count:>12.2} {rate:>12.0} {memory:>10} {again:>10}"
+                "{name:<10} {size:>9} {page:>12.2} {old:>12.2} {count:>12.2} {rate:>12.0} {memory:>10} {after_restart:>10}"
             );
         }
     }
@@ -46,39 +46,42 @@ pub(crate) fn measure() {
 
 /// Returns the median latencies, in milliseconds, of reading a page, reading a page at an older revision, and counting
 /// all keys.
-async fn reads(server: &Server) -> [f64; 3] {
+async fn read_latencies(server: &Server) -> [f64; 3] {
     let client = server.client();
     let all = pb::RangeRequest {
         key: b"\0".as_slice().into(),
         range_end: b"\0".as_slice().into(),
         ..Default::default()
     };
-    let newest = client.range(all_of(&all, 1, 0)).await.unwrap();
+    let newest = client
+        .range(with_limit_and_revision(&all, 1, 0))
+        .await
+        .unwrap();
     let revision = newest.header.unwrap().revision;
     client.set("registry/last", "changed").await.unwrap();
-    let asked = [
-        all_of(&all, PAGE, 0),
-        all_of(&all, PAGE, revision),
+    let requests = [
+        with_limit_and_revision(&all, PAGE, 0),
+        with_limit_and_revision(&all, PAGE, revision),
         pb::RangeRequest {
             count_only: true,
             ..all
         },
     ];
     let mut medians = [0.0; 3];
-    for (median, range) in medians.iter_mut().zip(asked) {
+    for (median, range) in medians.iter_mut().zip(requests) {
         let mut times = Vec::new();
-        for _ in 0..TIMES {
+        for _ in 0..REPETITIONS {
             let start = Instant::now();
             client.range(range.clone()).await.unwrap();
             times.push(start.elapsed().as_secs_f64() * 1e3);
         }
         times.sort_by(f64::total_cmp);
-        *median = times[TIMES / 2];
+        *median = times[REPETITIONS / 2];
     }
     medians
 }
 
-fn all_of(all: &pb::RangeRequest, limit: i64, revision: i64) -> pb::RangeRequest {
+fn with_limit_and_revision(all: &pb::RangeRequest, limit: i64, revision: i64) -> pb::RangeRequest {
     pb::RangeRequest {
         limit,
         revision,

@@ -41,16 +41,16 @@ mod watches;
 
 #[cfg(not(simulated))]
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let parts: [(&str, fn()); 4] = [
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let benchmarks: [(&str, fn()); 4] = [
         ("keys", keys::measure),
         ("values", values::measure),
         ("watches", watches::measure),
         ("upgrade", upgrade::measure),
     ];
-    let is_named = |name: &str| words.iter().any(|word| word == name);
-    let all = !parts.iter().any(|(name, _)| is_named(name));
-    for (name, measure) in parts {
+    let is_named = |name: &str| args.iter().any(|arg| arg == name);
+    let all = !benchmarks.iter().any(|(name, _)| is_named(name));
+    for (name, measure) in benchmarks {
         if all || is_named(name) {
             measure();
         }

@@ -1,7 +1,7 @@
 //! A single Gatehouse or etcd member with its store on disk.
 
 use crate::client::Client;
-use crate::etcd::{Etcd, Version};
+use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::{Cluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use tokio::task::JoinSet;
 /// Number of concurrent clients that fill a store.
 const WRITERS: usize = 8;
 
-const TOGETHER: usize = 100;
+const PUTS_PER_TXN: usize = 100;
 
 pub(crate) enum Server {
     Gatehouse(Cluster),
-    Etcd(Etcd),
+    Etcd(EtcdCluster),
 }
 
 impl Server {
@@ -25,10 +25,10 @@ impl Server {
             1,
             &["--quota-backend-bytes=-1"],
         ))];
-        if Version::installed().is_some() {
+        if EtcdVersion::installed().is_some() {
             let directory = tempfile::TempDir::new().unwrap();
             let quota = "--quota-backend-bytes=16000000000".to_owned();
-            both.push(Server::Etcd(Etcd::start_in(directory, 1, &[quota])));
+            both.push(Server::Etcd(EtcdCluster::start_in(directory, 1, &[quota])));
         }
         both
     }
@@ -71,8 +71,8 @@ impl Server {
     /// Returns the server's resident memory, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let process = match self {
-            Server::Gatehouse(cluster) => cluster.members[0].process(),
-            Server::Etcd(etcd) => etcd.processes()[0],
+            Server::Gatehouse(cluster) => cluster.members[0].pid(),
+            Server::Etcd(etcd) => etcd.pids()[0],
         };
         crate::harness::memory_bytes(process, "VmRSS")
     }
@@ -80,8 +80,8 @@ impl Server {
     /// Returns the disk space that the data directory uses, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
         match self {
-            Server::Gatehouse(cluster) => taken(&cluster.members[0].data_dir),
-            Server::Etcd(etcd) => taken(&etcd.data_dir()),
+            Server::Gatehouse(cluster) => disk_usage(&cluster.members[0].data_dir),
+            Server::Etcd(etcd) => disk_usage(&etcd.data_dir()),
         }
     }
 
@@ -93,9 +93,9 @@ impl Server {
             let (client, numbers) = (self.client(), numbers.clone());
             writing.spawn(async move {
                 let value = bytes::Bytes::from(vec![b'v'; bytes]);
-                let firsts = numbers.clone().step_by(TOGETHER);
+                let firsts = numbers.clone().step_by(PUTS_PER_TXN);
                 for first in firsts.skip(writer).step_by(WRITERS) {
-                    let last = (first + TOGETHER).min(numbers.end);
+                    let last = (first + PUTS_PER_TXN).min(numbers.end);
                     let puts = (first..last).map(|number| put(number, value.clone()));
                     let txn = pb::TxnRequest {
                         success: puts.collect(),
@@ -112,8 +112,8 @@ impl Server {
 
 /// Returns the 64-byte key for `number`. Consecutive numbers are scattered over the key space.
 pub(crate) fn key(number: usize) -> String {
-    let place = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    format!("registry/pods/{place:020}/{number:029}")
+    let hash = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    format!("registry/pods/{hash:020}/{number:029}")
 }
 
 fn put(number: usize, value: bytes::Bytes) -> pb::RequestOp {
@@ -129,17 +129,17 @@ fn put(number: usize, value: bytes::Bytes) -> pb::RequestOp {
 
 /// Returns the disk space allocated to all files below `directory`, in bytes. Counts blocks, because files may be
 /// sparse.
-fn taken(directory: &Path) -> u64 {
+fn disk_usage(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt as _;
     let mut bytes = 0;
-    let mut left: Vec<PathBuf> = vec![directory.to_owned()];
-    while let Some(path) = left.pop() {
-        let about = path.metadata().unwrap();
-        if about.is_dir() {
+    let mut pending: Vec<PathBuf> = vec![directory.to_owned()];
+    while let Some(path) = pending.pop() {
+        let metadata = path.metadata().unwrap();
+        if metadata.is_dir() {
             let entries = path.read_dir().unwrap();
-            left.extend(entries.map(|entry| entry.unwrap().path()));
+            pending.extend(entries.map(|entry| entry.unwrap().path()));
         } else {
-            bytes += about.blocks() * 512;
+            bytes += metadata.blocks() * 512;
         }
     }
     bytes

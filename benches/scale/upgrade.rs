@@ -51,7 +51,7 @@ fn start(server: &mut Server, program: &OsStr) -> f64 {
     let mut command = Command::new(program);
     command.args(member(server).command().get_args());
     let start = Instant::now();
-    member(server).start_as(command);
+    member(server).start_with(command);
     eventually("an answer", || block_on(server.client().get("any")).ok());
     start.elapsed().as_secs_f64()
 }
@@ -60,9 +60,9 @@ fn start(server: &mut Server, program: &OsStr) -> f64 {
 async fn content(server: &Server) -> (usize, u64) {
     let (client, mut count, mut hasher) = (server.client(), 0, DefaultHasher::new());
     // Read one four-digit key prefix at a time, to keep each response small.
-    for place in 0..2_000 {
+    for prefix in 0..2_000 {
         let [key, range_end] =
-            [place, place + 1].map(|place| format!("registry/pods/{place:04}").into());
+            [prefix, prefix + 1].map(|prefix| format!("registry/pods/{prefix:04}").into());
         let range = pb::RangeRequest {
             key,
             range_end,

@@ -9,7 +9,7 @@ const SIZES: [usize; 2] = [200_000, 500_000];
 const VALUE_BYTES: usize = 2 << 10;
 
 /// Wait before the disk use is measured, so that the server can finish deferred work.
-const LATER: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) fn measure() {
     println!(
@@ -23,7 +23,7 @@ pub(crate) fn measure() {
             let took = runtime.block_on(server.fill(before..size, VALUE_BYTES));
             let rate = (size - before) as f64 / took.as_secs_f64();
             before = size;
-            std::thread::sleep(LATER);
+            std::thread::sleep(SETTLE_TIME);
             let disk = server.disk_bytes() >> 20;
             let restart = server.restart().as_secs_f64();
             let name = server.name();

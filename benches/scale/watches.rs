@@ -15,7 +15,7 @@ use tonic::Streaming;
 const STREAMS_PER_CONNECTION: usize = 50;
 
 /// One workload: the number of watches, their keys, and the number of puts.
-struct Case {
+struct WatchWorkload {
     name: &'static str,
     streams: usize,
     watches_per_stream: usize,
@@ -25,8 +25,8 @@ struct Case {
     puts: usize,
 }
 
-const CASES: [Case; 2] = [
-    Case {
+const CASES: [WatchWorkload; 2] = [
+    WatchWorkload {
         name: "1,000 of one key",
         streams: 1_000,
         watches_per_stream: 1,
@@ -34,7 +34,7 @@ const CASES: [Case; 2] = [
         writers: 1,
         puts: 300,
     },
-    Case {
+    WatchWorkload {
         name: "10,000 of different keys",
         streams: 100,
         watches_per_stream: 100,
@@ -55,7 +55,7 @@ pub(crate) fn measure() {
             let runtime = tokio::runtime::Runtime::new().unwrap();
             let (rate, mut delays) = runtime.block_on(run(case, server));
             delays.sort_unstable();
-            let at = |hundredth: usize| delays[delays.len() * hundredth / 100].as_secs_f64() * 1e3;
+            let at = |percent: usize| delays[delays.len() * percent / 100].as_secs_f64() * 1e3;
             let (name, server) = (case.name, server.name());
             println!(
                 "{name:<26} {server:<10} {rate:>12.0} {:>10.1} {:>10.1}",
@@ -67,7 +67,7 @@ pub(crate) fn measure() {
 }
 
 /// Runs one workload. Returns the events per second and the delay of each event.
-async fn run(case: &'static Case, server: &Server) -> (f64, Vec<Duration>) {
+async fn run(case: &'static WatchWorkload, server: &Server) -> (f64, Vec<Duration>) {
     let start = Instant::now();
     let mut streams = Vec::new();
     let mut channel = Channel::new(server.address(), ChannelOptions::default());
@@ -85,7 +85,7 @@ async fn run(case: &'static Case, server: &Server) -> (f64, Vec<Duration>) {
     let per_stream = total / case.streams;
     let mut watching = JoinSet::new();
     for stream in streams {
-        watching.spawn(hear(stream, per_stream, start));
+        watching.spawn(event_delays(stream, per_stream, start));
     }
     let mut writing = JoinSet::new();
     for writer in 0..case.writers {
@@ -96,14 +96,18 @@ async fn run(case: &'static Case, server: &Server) -> (f64, Vec<Duration>) {
     (total as f64 / began.elapsed().as_secs_f64(), delays)
 }
 
-fn key(case: &Case, number: usize) -> String {
+fn key(case: &WatchWorkload, number: usize) -> String {
     match case.own_keys {
         true => format!("{}/{number:06}", case.name),
         false => case.name.to_owned(),
     }
 }
 
-async fn open(case: &Case, stream: usize, channel: &Channel) -> Streaming<pb::WatchResponse> {
+async fn open(
+    case: &WatchWorkload,
+    stream: usize,
+    channel: &Channel,
+) -> Streaming<pb::WatchResponse> {
     let first = stream * case.watches_per_stream;
     let watches = first..first + case.watches_per_stream;
     let messages = watches.map(|number| pb::WatchRequest {
@@ -115,15 +119,15 @@ async fn open(case: &Case, stream: usize, channel: &Channel) -> Streaming<pb::Wa
     let messages: Vec<_> = messages.collect();
     let messages = tokio_stream::iter(messages).chain(tokio_stream::pending());
     let mut client = WatchClient::new(channel.clone());
-    let mut answers = client.watch(messages).await.unwrap().into_inner();
+    let mut responses = client.watch(messages).await.unwrap().into_inner();
     for _ in 0..case.watches_per_stream {
-        assert!(answers.message().await.unwrap().unwrap().created);
+        assert!(responses.message().await.unwrap().unwrap().created);
     }
-    answers
+    responses
 }
 
 /// Puts the watched keys round-robin. Each value is the time at which its put began, in microseconds since `start`.
-async fn write(client: Client, case: &'static Case, writer: usize, start: Instant) {
+async fn write(client: Client, case: &'static WatchWorkload, writer: usize, start: Instant) {
     let watches = case.streams * case.watches_per_stream;
     for number in (writer..case.puts).step_by(case.writers) {
         let now = start.elapsed().as_micros().to_string();
@@ -134,16 +138,16 @@ async fn write(client: Client, case: &'static Case, writer: usize, start: Instan
     }
 }
 
-async fn hear(
+async fn event_delays(
     mut stream: Streaming<pb::WatchResponse>,
     events: usize,
     start: Instant,
 ) -> Vec<Duration> {
     let mut delays = Vec::with_capacity(events);
     while delays.len() < events {
-        let answer = stream.message().await.unwrap().unwrap();
+        let response = stream.message().await.unwrap().unwrap();
         let now = start.elapsed();
-        for event in answer.events {
+        for event in response.events {
             let value = event.kv.unwrap_or_default().value;
             let sent = std::str::from_utf8(&value).unwrap().parse().unwrap();
             delays.push(now.saturating_sub(Duration::from_micros(sent)));

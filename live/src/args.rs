@@ -1,9 +1,9 @@
 //! Command-line arguments of `gatehouse-live`.
 
-use crate::failure::Failure;
-use crate::faults::{Commands, KINDS};
-use crate::members::{Endpoint, Members};
-use crate::names::ROOT;
+use crate::error::LiveError;
+use crate::faults::{FAULT_KINDS, FaultCommands};
+use crate::members::{AdminClient, Endpoint};
+use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
 use gatehouse::platform::{ClientTls, TlsFiles, TlsRules, address_in};
 use std::path::PathBuf;
@@ -46,14 +46,14 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// Time limit in minutes; scenarios repeat until it is reached. Without it, each scenario runs once
-    #[arg(long, value_name = "M", value_parser = minutes)]
+    #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
     /// Seed of the first plan; each further plan adds 1
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
     /// Shell command for a fault: kill and restart, pause and resume, partition and heal; $MEMBER is the member's number and
     /// $ENDPOINT its URL. May be given several times
-    #[arg(long, value_name = "FAULT=COMMAND", value_parser = command)]
+    #[arg(long, value_name = "FAULT=COMMAND", value_parser = parse_fault_command)]
     on: Vec<(String, String)>,
     /// Stop at the first safety violation
     #[arg(long)]
@@ -70,12 +70,12 @@ pub(crate) struct Args {
     pub(crate) report: PathBuf,
     /// Output format on stdout: human-readable lines, or one JSON object per plan
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
 }
 
 /// Output format of the results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum OutputFormat {
     /// Human-readable lines.
     #[default]
     Text,
@@ -83,16 +83,16 @@ pub(crate) enum Format {
     Json,
 }
 
-fn minutes(text: &str) -> Result<Duration, String> {
+fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|_| "not a number of minutes")?;
-    let lasts = Duration::try_from_secs_f64(minutes * 60.0).ok();
-    let lasts = lasts.filter(|lasts| !lasts.is_zero());
-    lasts.ok_or_else(|| "not a time that can be waited for".to_owned())
+    let duration = Duration::try_from_secs_f64(minutes * 60.0).ok();
+    let duration = duration.filter(|duration| !duration.is_zero());
+    duration.ok_or_else(|| "not a time that can be waited for".to_owned())
 }
 
-fn command(text: &str) -> Result<(String, String), String> {
+fn parse_fault_command(text: &str) -> Result<(String, String), String> {
     let (fault, command) = text.split_once('=').ok_or("FAULT=COMMAND is expected")?;
-    let names = KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
+    let names = FAULT_KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
     let names: Vec<&str> = names.collect();
     if !names.contains(&fault) {
         return Err(format!("\"{fault}\" is none of {}", names.join(", ")));
@@ -102,16 +102,19 @@ fn command(text: &str) -> Result<(String, String), String> {
 
 impl Args {
     /// Returns the scenario files and the fault commands.
-    pub(crate) fn what(&self) -> (&[PathBuf], Commands) {
-        (&self.scenarios, Commands(self.on.iter().cloned().collect()))
+    pub(crate) fn scenarios_and_commands(&self) -> (&[PathBuf], FaultCommands) {
+        (
+            &self.scenarios,
+            FaultCommands(self.on.iter().cloned().collect()),
+        )
     }
 
     /// Builds the admin client for the cluster that the flags describe.
     ///
     /// # Errors
-    /// Returns [`Failure::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
-    pub(crate) fn members(&self) -> Result<Members, Failure> {
-        let usage = |text: String| Failure::Usage(text);
+    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
+    pub(crate) fn members(&self) -> Result<AdminClient, LiveError> {
+        let usage = |text: String| LiveError::Usage(text);
         let password = match self.user.split_once(':') {
             Some((ROOT, password)) if !password.is_empty() => password.to_owned(),
             Some((ROOT, _)) | None => {
@@ -120,17 +123,20 @@ impl Args {
             // Do not echo the value: it may be a password.
             Some(_) => return Err(usage("--user: only root may do what plans do".to_owned())),
         };
-        let is_secured =
-            self.cacert.is_some() || self.endpoints.iter().any(|it| it.starts_with("https://"));
+        let uses_tls = self.cacert.is_some()
+            || self
+                .endpoints
+                .iter()
+                .any(|endpoint| endpoint.starts_with("https://"));
         let mut endpoints = Vec::new();
         for text in &self.endpoints {
             // Like etcdctl, accept endpoints without a scheme.
             let url = match text.contains("://") {
                 true => text.clone(),
-                false if is_secured => format!("https://{text}"),
+                false if uses_tls => format!("https://{text}"),
                 false => format!("http://{text}"),
             };
-            let address = address_in(&url).filter(|_| url.starts_with("https://") == is_secured);
+            let address = address_in(&url).filter(|_| url.starts_with("https://") == uses_tls);
             let address = address.ok_or_else(|| {
                 usage(format!(
                     "--endpoints {}: http://HOST:PORT is expected, or https:// for all of them",
@@ -142,15 +148,15 @@ impl Args {
                 url,
             });
         }
-        let tls = is_secured.then(|| self.tls()).transpose()?;
-        Ok(Members::new(endpoints, tls, password))
+        let tls = uses_tls.then(|| self.tls()).transpose()?;
+        Ok(AdminClient::new(endpoints, tls, password))
     }
 
-    fn tls(&self) -> Result<ClientTls, Failure> {
-        let missing = || Failure::Usage("--cacert is needed for https://".to_owned());
+    fn tls(&self) -> Result<ClientTls, LiveError> {
+        let missing = || LiveError::Usage("--cacert is needed for https://".to_owned());
         let authority = self.cacert.clone().ok_or_else(missing)?;
         let tls = match self.cert.clone().zip(self.key.clone()) {
-            None => ClientTls::nameless(authority),
+            None => ClientTls::without_client_cert(authority),
             Some((certificate, key)) => ClientTls::load(TlsFiles {
                 certificate,
                 key,
@@ -158,6 +164,6 @@ impl Args {
                 rules: TlsRules::default(),
             }),
         };
-        tls.map_err(|error| Failure::Usage(error.to_string()))
+        tls.map_err(|error| LiveError::Usage(error.to_string()))
     }
 }

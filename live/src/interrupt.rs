@@ -10,10 +10,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 /// Interval at which `Interrupt::wait` polls the flag.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Exit code that shells report for a program ended by Ctrl-C.
-const INTERRUPTED: i32 = 130;
+const EXIT_INTERRUPTED: i32 = 130;
 
 /// Shared flag that is set when Ctrl-C or SIGTERM is received.
 #[derive(Clone, Default)]
@@ -21,13 +21,13 @@ pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     /// Starts listening for Ctrl-C and SIGTERM.
-    pub(crate) fn watch() -> Interrupt {
+    pub(crate) fn listen() -> Interrupt {
         let interrupt = Interrupt::default();
-        let came = Arc::clone(&interrupt.0);
+        let received = Arc::clone(&interrupt.0);
         tokio::spawn(async move {
-            while asked().await.is_ok() {
-                if came.swap(true, Ordering::Relaxed) {
-                    process::exit(INTERRUPTED);
+            while next_signal().await.is_ok() {
+                if received.swap(true, Ordering::Relaxed) {
+                    process::exit(EXIT_INTERRUPTED);
                 }
             }
         });
@@ -36,23 +36,23 @@ impl Interrupt {
 
     /// Waits until a signal has been received.
     pub(crate) async fn wait(&self) {
-        while !self.came() {
-            sleep(LOOK).await;
+        while !self.is_set() {
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns whether a signal has been received.
-    pub(crate) fn came(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 /// Waits for the next Ctrl-C or SIGTERM.
-async fn asked() -> io::Result<()> {
+async fn next_signal() -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         biased;
-        asked = tokio::signal::ctrl_c() => asked,
+        result = tokio::signal::ctrl_c() => result,
         _ = terminate.recv() => Ok(()),
     }
 }

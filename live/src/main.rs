@@ -1,44 +1,46 @@
 //! `gatehouse-live` runs concurrent clients against a real cluster and checks the responses that they receive. It uses
 //! the simulator's plans and clients.
 
+mod admin;
 mod args;
-mod attempt;
-mod comeback;
-mod failure;
+mod error;
 mod faults;
 mod interrupt;
 mod members;
-mod names;
+mod namespace;
+mod restarts;
 mod results;
 mod revisions;
+mod runner;
 mod session;
 mod site;
-mod store;
 
 use args::Args;
 use clap::Parser as _;
-use failure::Failure;
+use error::LiveError;
 use std::process::ExitCode;
 
 /// Exit code for a usage error, invalid input or an unusable cluster.
-const USAGE: u8 = 2;
+const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
     #[cfg(feature = "manual")]
-    if let Some(written) = gatehouse::manual::asked_for(<Args as clap::CommandFactory>::command()) {
+    if let Some(written) =
+        gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
+    {
         return written;
     }
     let args = Args::parse();
-    let ended = tokio::runtime::Builder::new_multi_thread()
+    let result = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(Failure::Io)
+        .map_err(LiveError::Io)
         .and_then(|runtime| runtime.block_on(session::run(&args)));
-    match ended {
+    match result {
         Ok(results) => results.exit_code(),
         Err(failure) => {
             eprintln!("gatehouse-live: {failure}");
-            ExitCode::from(USAGE)
+            ExitCode::from(EXIT_USAGE)
         }
     }
 }

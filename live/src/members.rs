@@ -1,7 +1,7 @@
 //! Admin client of the cluster: endpoints, leader tracking and requests with retries.
 
-use crate::failure::Failure;
-use crate::names::ROOT;
+use crate::error::LiveError;
+use crate::namespace::ROOT;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, with_deadline};
 use pb::auth_client::AuthClient;
@@ -13,19 +13,19 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Response, Status};
 
 /// Timeout for connecting to a member, and for a status request.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout of a single admin request.
-const CALL: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Total time for which an admin request is retried. It allows for an election or a member's restart.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Interval at which members are polled for the current leader.
-const LOOK: Duration = Duration::from_millis(200);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Delay between two attempts of a request.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A member's URL from `--endpoints`, and the `host:port` address in it.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub(crate) struct Endpoint {
 
 /// Member ids and the leader, from the latest status responses.
 #[derive(Default)]
-struct Standing {
+struct LeaderInfo {
     ids: Vec<Option<u64>>,
     leader: Option<u64>,
     /// Whether the cluster has a leader. The leader may be a member that is not in `--endpoints`.
@@ -44,13 +44,13 @@ struct Standing {
 }
 
 /// Client that sends requests to the cluster's members as root.
-pub(crate) struct Members {
+pub(crate) struct AdminClient {
     endpoints: Vec<Endpoint>,
     pub(crate) channels: Vec<Channel>,
     tls: Option<ClientTls>,
     password: String,
     token: Mutex<Option<AsciiMetadataValue>>,
-    standing: Mutex<Standing>,
+    leader_info: Mutex<LeaderInfo>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -58,19 +58,21 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Members {
+impl AdminClient {
     /// Creates the client without sending any request.
     pub(crate) fn new(
         endpoints: Vec<Endpoint>,
         tls: Option<ClientTls>,
         password: String,
-    ) -> Members {
-        let channels = endpoints.iter().map(|it| connected(it, tls.clone()));
-        Members {
+    ) -> AdminClient {
+        let channels = endpoints
+            .iter()
+            .map(|endpoint| open_channel(endpoint, tls.clone()));
+        AdminClient {
             channels: channels.collect(),
-            standing: Mutex::new(Standing {
+            leader_info: Mutex::new(LeaderInfo {
                 ids: vec![None; endpoints.len()],
-                ..Standing::default()
+                ..LeaderInfo::default()
             }),
             endpoints,
             tls,
@@ -85,22 +87,22 @@ impl Members {
     }
 
     /// Maps a plan's member number to a member of this cluster, wrapping around if the cluster is smaller.
-    pub(crate) fn fit(&self, member: u64) -> u64 {
+    pub(crate) fn wrap_member(&self, member: u64) -> u64 {
         member.saturating_sub(1) % self.count() + 1
     }
 
     /// Returns the URL of a member.
     pub(crate) fn url(&self, member: u64) -> &str {
-        &self.endpoints[self.place(member)].url
+        &self.endpoints[self.index_of(member)].url
     }
 
-    fn place(&self, member: u64) -> usize {
-        usize::try_from(self.fit(member) - 1).unwrap_or_default()
+    fn index_of(&self, member: u64) -> usize {
+        usize::try_from(self.wrap_member(member) - 1).unwrap_or_default()
     }
 
     /// Opens a new channel to a member, separate from the admin channels.
     pub(crate) fn connect(&self, member: u64) -> Channel {
-        connected(&self.endpoints[self.place(member)], self.tls.clone())
+        open_channel(&self.endpoints[self.index_of(member)], self.tls.clone())
     }
 
     /// Returns root's password.
@@ -115,52 +117,49 @@ impl Members {
 
     /// Returns the number of the last known leader.
     pub(crate) fn leader(&self) -> Option<u64> {
-        locked(&self.standing).leader
+        locked(&self.leader_info).leader
     }
 
     /// Returns whether the cluster had a leader at the last status response.
     pub(crate) fn has_leader(&self) -> bool {
-        locked(&self.standing).has_leader
+        locked(&self.leader_info).has_leader
     }
 
     /// Returns the id that a member reported in its status, if it has responded.
     pub(crate) fn id_of(&self, member: u64) -> Option<u64> {
-        locked(&self.standing).ids[self.place(member)]
+        locked(&self.leader_info).ids[self.index_of(member)]
     }
 
     /// Polls all members for the current leader, forever.
-    pub(crate) async fn look(&self) {
+    pub(crate) async fn track_leader(&self) {
         loop {
             for member in 1..=self.count() {
                 // Ignore unreachable members and keep the previous information.
                 let _ = self.status(member).await;
             }
-            sleep(LOOK).await;
+            sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 
     /// Requests a member's status, and records its id and the leader that it reports.
     async fn status(&self, member: u64) -> Result<(), Status> {
-        let place = self.place(member);
-        let channel = self.channels[place].clone();
-        let answer = with_deadline(CONNECT, pb::StatusRequest {}, |request| async {
-            let request = signed(request, self.token());
+        let index = self.index_of(member);
+        let channel = self.channels[index].clone();
+        let response = with_deadline(CONNECT_TIMEOUT, pb::StatusRequest {}, |request| async {
+            let request = with_token(request, self.token());
             MaintenanceClient::new(channel).status(request).await
         });
-        let answer = answer.await?.into_inner();
-        let mut standing = locked(&self.standing);
-        standing.ids[place] = answer.header.map(|header| header.member_id);
-        let leader = standing
-            .ids
-            .iter()
-            .position(|id| *id == Some(answer.leader));
-        standing.leader = leader.map(|place| place as u64 + 1);
-        standing.has_leader = answer.leader != 0;
+        let response = response.await?.into_inner();
+        let mut info = locked(&self.leader_info);
+        info.ids[index] = response.header.map(|header| header.member_id);
+        let leader = info.ids.iter().position(|id| *id == Some(response.leader));
+        info.leader = leader.map(|index| index as u64 + 1);
+        info.has_leader = response.leader != 0;
         Ok(())
     }
 
-    /// Waits until every member responds. If `patience` elapses first, returns the number of an unresponsive member.
-    pub(crate) async fn all_serve(&self, patience: Duration) -> Result<(), u64> {
+    /// Waits until every member responds. If `timeout` elapses first, returns the number of an unresponsive member.
+    pub(crate) async fn wait_until_all_serve(&self, timeout: Duration) -> Result<(), u64> {
         let start = Instant::now();
         for member in 1..=self.count() {
             while let Err(status) = self.status(member).await {
@@ -168,17 +167,17 @@ impl Members {
                 if matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated) {
                     break;
                 }
-                if start.elapsed() >= patience {
+                if start.elapsed() >= timeout {
                     return Err(member);
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
         Ok(())
     }
 
     /// Logs in as root. Returns whether authentication is enabled.
-    pub(crate) async fn log_in(&self) -> Result<bool, Failure> {
+    pub(crate) async fn log_in(&self) -> Result<bool, LiveError> {
         let request = pb::AuthenticateRequest {
             name: ROOT.to_owned(),
             password: self.password.clone(),
@@ -188,51 +187,53 @@ impl Members {
         let mut members = (0..self.channels.len()).cycle();
         loop {
             let channel = self.channels[members.next().unwrap_or_default()].clone();
-            let answer = with_deadline(CALL, request.clone(), |request| async {
+            let response = with_deadline(REQUEST_TIMEOUT, request.clone(), |request| async {
                 AuthClient::new(channel).authenticate(request).await
             });
-            match answer.await {
-                Ok(answer) => {
-                    let token = answer.into_inner().token.parse();
+            match response.await {
+                Ok(response) => {
+                    let token = response.into_inner().token.parse();
                     let unusable =
-                        |_| Failure::Cluster("its token is no header's value".to_owned());
+                        |_| LiveError::Cluster("its token is no header's value".to_owned());
                     *locked(&self.token) = Some(token.map_err(unusable)?);
                     return Ok(true);
                 }
                 Err(status) if status.message().contains("authentication is not enabled") => {
                     return Ok(false);
                 }
-                Err(status) if is_passing(&status) && start.elapsed() < PATIENCE => {
-                    sleep(PAUSE).await;
+                Err(status) if is_transient(&status) && start.elapsed() < RETRY_TIMEOUT => {
+                    sleep(RETRY_DELAY).await;
                 }
-                Err(status) => return Err(Failure::refused("logging in as root", &status)),
+                Err(status) => {
+                    return Err(LiveError::request_failed("logging in as root", &status));
+                }
             }
         }
     }
 
     /// Sends a request as root, trying the members in turn until one responds. Because of retries, the request may take
     /// effect twice.
-    pub(crate) async fn ask<M, R, F>(
+    pub(crate) async fn request<M, R, F>(
         &self,
         what: &str,
         message: M,
         call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<R, Failure>
+    ) -> Result<R, LiveError>
     where
         M: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        self.ask_one_of(&self.channels, what, message, call).await
+        self.request_via(&self.channels, what, message, call).await
     }
 
     /// Sends a request as root, trying `channels` in turn until one responds. The request may take effect twice.
-    pub(crate) async fn ask_one_of<M, R, F>(
+    pub(crate) async fn request_via<M, R, F>(
         &self,
         channels: &[Channel],
         what: &str,
         message: M,
         call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<R, Failure>
+    ) -> Result<R, LiveError>
     where
         M: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
@@ -241,36 +242,36 @@ impl Members {
         let mut members = channels.iter().cycle();
         loop {
             let channel = members.next().expect("there is a member").clone();
-            let answer = with_deadline(CALL, message.clone(), |request| {
-                call(channel, signed(request, self.token()))
+            let response = with_deadline(REQUEST_TIMEOUT, message.clone(), |request| {
+                call(channel, with_token(request, self.token()))
             });
-            let status = match answer.await {
-                Ok(answer) => return Ok(answer.into_inner()),
+            let status = match response.await {
+                Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };
-            if start.elapsed() > PATIENCE {
-                return Err(Failure::refused(what, &status));
+            if start.elapsed() > RETRY_TIMEOUT {
+                return Err(LiveError::request_failed(what, &status));
             }
-            if wants_login(&status) {
+            if needs_login(&status) {
                 self.log_in().await?;
-            } else if !is_passing(&status) {
-                return Err(Failure::refused(what, &status));
+            } else if !is_transient(&status) {
+                return Err(LiveError::request_failed(what, &status));
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
-fn connected(endpoint: &Endpoint, tls: Option<ClientTls>) -> Channel {
+fn open_channel(endpoint: &Endpoint, tls: Option<ClientTls>) -> Channel {
     let options = ChannelOptions {
-        connect_timeout: CONNECT,
+        connect_timeout: CONNECT_TIMEOUT,
         // etcd treats frequent pings as abuse. A client that times out reconnects instead.
         keepalive: None,
     };
     Channel::secured(endpoint.address.as_str(), options, tls)
 }
 
-fn signed<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
+fn with_token<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
     if let Some(token) = token {
         request.metadata_mut().insert("token", token);
     }
@@ -278,7 +279,7 @@ fn signed<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Requ
 }
 
 /// Returns whether the error is transient, so that a retry or another member may succeed.
-fn is_passing(status: &Status) -> bool {
+fn is_transient(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted
@@ -286,7 +287,7 @@ fn is_passing(status: &Status) -> bool {
 }
 
 /// Returns whether the error means that root's token is invalid, stale or missing.
-fn wants_login(status: &Status) -> bool {
+fn needs_login(status: &Status) -> bool {
     let texts = [
         "invalid auth token",
         "revision of auth store is old",

@@ -1,8 +1,8 @@
 //! Prints the results of plans and saves their histories.
 
-use crate::args::Format;
-use crate::attempt::Attempt;
-use crate::failure::Failure;
+use crate::args::OutputFormat;
+use crate::error::LiveError;
+use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::verdict::VerdictKind;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_millis(200);
 
 /// Result of one plan in the JSON output.
 #[derive(Serialize)]
-struct Line<'a> {
+struct JsonResult<'a> {
     scenario: &'a str,
     seed: u64,
     verdict: VerdictKind,
@@ -32,8 +32,8 @@ struct Line<'a> {
 }
 
 /// Accumulated results of the plans that have run so far.
-pub(crate) struct Results {
-    format: Format,
+pub(crate) struct SessionResults {
+    format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
     start: Instant,
@@ -43,9 +43,9 @@ pub(crate) struct Results {
     failed: [u64; 3],
 }
 
-impl Results {
+impl SessionResults {
     /// Creates empty results. Creates `directory` immediately, so that a bad path fails before any plan runs.
-    pub(crate) fn new(format: Format, directory: &Path) -> Result<Results, Failure> {
+    pub(crate) fn new(format: OutputFormat, directory: &Path) -> Result<SessionResults, LiveError> {
         let failed = |cause| HistoryError::Io {
             file: directory.to_owned(),
             cause,
@@ -54,7 +54,7 @@ impl Results {
         let progress = ProgressBar::new_spinner();
         progress.set_style(ProgressStyle::with_template("{spinner} {msg}").expect("a constant"));
         progress.enable_steady_tick(TICK);
-        Ok(Results {
+        Ok(SessionResults {
             format,
             directory: directory.to_owned(),
             progress,
@@ -67,16 +67,16 @@ impl Results {
 
     /// Shows on the progress line that a plan has started.
     pub(crate) fn begin(&self, name: &str, seed: u64) {
-        let told = format!("{name} {seed}; {}", self.summary());
-        self.progress.set_message(told);
+        let message = format!("{name} {seed}; {}", self.summary());
+        self.progress.set_message(message);
     }
 
     /// Counts and prints the result of a finished plan. Saves its history if it failed or is the first plan.
-    pub(crate) fn add(&mut self, attempt: &Attempt) -> Result<(), Failure> {
-        let (verdict, header) = (&attempt.verdict, &attempt.history.header);
-        let kept = self.plans == 0 || verdict.kind != VerdictKind::Ok;
+    pub(crate) fn add(&mut self, result: &PlanResult) -> Result<(), LiveError> {
+        let (verdict, header) = (&result.verdict, &result.history.header);
+        let is_saved = self.plans == 0 || verdict.kind != VerdictKind::Ok;
         self.plans += 1;
-        self.calls += attempt.calls;
+        self.calls += result.calls;
         match verdict.kind {
             VerdictKind::Ok => {}
             VerdictKind::Violation => self.failed[0] += 1,
@@ -86,22 +86,22 @@ impl Results {
         let file = self
             .directory
             .join(format!("{}-{}.jsonl", header.scenario, header.seed));
-        if kept {
-            save_history(&file, &attempt.history)?;
+        if is_saved {
+            save_history(&file, &result.history)?;
         }
         let mut out = io::stdout().lock();
-        if self.format == Format::Json {
-            let line = Line {
+        if self.format == OutputFormat::Json {
+            let line = JsonResult {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
                 property: verdict.property.as_deref(),
-                ops: attempt.calls,
-                wall_ms: attempt.took.as_millis(),
+                ops: result.calls,
+                wall_ms: result.elapsed.as_millis(),
                 sentence: &verdict.sentence,
                 calls: &verdict.calls,
                 explanation: &verdict.explanation,
-                history: kept.then(|| file.display().to_string()),
+                history: is_saved.then(|| file.display().to_string()),
             };
             serde_json::to_writer(&mut out, &line).map_err(io::Error::from)?;
             writeln!(out)?;
@@ -119,9 +119,9 @@ impl Results {
     }
 
     /// Clears the progress line and, in text format, prints the summary.
-    pub(crate) fn finish(&self) -> Result<(), Failure> {
+    pub(crate) fn finish(&self) -> Result<(), LiveError> {
         self.progress.finish_and_clear();
-        if self.format == Format::Text {
+        if self.format == OutputFormat::Text {
             writeln!(io::stdout(), "{}", self.summary())?;
         }
         Ok(())

@@ -4,14 +4,14 @@
 use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
 
 /// Revision of an empty store.
-const FIRST: i64 = 1;
+const INITIAL_REVISION: i64 = 1;
 
 /// A revision that no key ever has.
-const NEVER: i64 = -1;
+const IMPOSSIBLE_REVISION: i64 = -1;
 
 /// Mapping from the cluster's revisions to a plan's revisions.
 #[derive(Clone, Debug)]
-pub(crate) struct Revisions {
+pub(crate) struct RevisionMap {
     /// The cluster's revision when the plan began.
     pub(crate) base: i64,
     /// Revisions after `base` that other clients created, in ascending order.
@@ -20,7 +20,7 @@ pub(crate) struct Revisions {
 
 /// Purpose of a revision in an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Use {
+enum RevisionUse {
     /// The operation reads at the revision.
     Read,
     /// The operation compares a key's create or mod revision with the revision.
@@ -28,9 +28,9 @@ enum Use {
 }
 
 /// Calls `change` on every revision in an operation, including nested operations.
-fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
+fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)) {
     match op {
-        Op::Get { revision, .. } if *revision != 0 => change(Use::Read, revision),
+        Op::Get { revision, .. } if *revision != 0 => change(RevisionUse::Read, revision),
         Op::Txn {
             compare,
             success,
@@ -40,11 +40,11 @@ fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
                 if let Operand::ModRevision(revision) | Operand::CreateRevision(revision) =
                     &mut compare.equals
                 {
-                    change(Use::Compare, revision);
+                    change(RevisionUse::Compare, revision);
                 }
             }
             for op in success.iter_mut().chain(failure) {
-                change_each(op, change);
+                for_each_revision(op, change);
             }
         }
         _ => {}
@@ -52,23 +52,25 @@ fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
 }
 
 /// Converts the revisions in `op` from the plan's to the cluster's, assuming that no other client writes.
-pub(crate) fn outward(base: i64, op: &mut Op) {
-    change_each(op, &mut |_, revision| {
-        *revision = Revisions::outward(base, *revision);
+pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
+    for_each_revision(op, &mut |_, revision| {
+        *revision = RevisionMap::to_cluster(base, *revision);
     });
 }
 
-impl Revisions {
+impl RevisionMap {
     /// Converts a plan revision to a cluster revision, assuming that no other client writes.
-    fn outward(base: i64, revision: i64) -> i64 {
+    fn to_cluster(base: i64, revision: i64) -> i64 {
         match revision {
             0 => 0,
-            revision => revision.saturating_add(base).saturating_sub(FIRST),
+            revision => revision
+                .saturating_add(base)
+                .saturating_sub(INITIAL_REVISION),
         }
     }
 
     /// Converts a cluster revision to a plan revision.
-    fn inward(&self, revision: i64) -> i64 {
+    fn to_plan(&self, revision: i64) -> i64 {
         if revision == 0 {
             return 0;
         }
@@ -76,29 +78,29 @@ impl Revisions {
         let foreign = i64::try_from(foreign).unwrap_or(i64::MAX);
         revision
             .saturating_sub(self.base)
-            .saturating_add(FIRST)
+            .saturating_add(INITIAL_REVISION)
             .saturating_sub(foreign)
     }
 
     /// Rewrites the revisions in all recorded requests and responses as plan revisions.
-    pub(crate) fn settle(&self, events: &mut [Event]) {
-        let mut unclear = Vec::new();
+    pub(crate) fn convert_events(&self, events: &mut [Event]) {
+        let mut ambiguous = Vec::new();
         for event in events {
             match &mut event.what {
                 // A read at a revision is ambiguous if other clients wrote: their write may have come after the
                 // request.
                 What::Invoke { call, op, .. } => {
-                    let reads = self.asked(op);
+                    let reads = self.convert_request(op);
                     if reads && !self.foreign.is_empty() {
-                        unclear.push(*call);
+                        ambiguous.push(*call);
                     }
                 }
                 What::Return { call, outcome } => {
-                    if unclear.contains(call) {
+                    if ambiguous.contains(call) {
                         let (code, message) = ("Unknown".into(), "others write as well".into());
                         *outcome = Outcome::Unknown { code, message };
                     } else if let Outcome::Ok(reply) = outcome {
-                        self.told(reply);
+                        self.convert_reply(reply);
                     }
                 }
                 _ => {}
@@ -107,29 +109,30 @@ impl Revisions {
     }
 
     /// Rewrites the revisions in a request as plan revisions. Returns whether the request reads at a revision.
-    fn asked(&self, op: &mut Op) -> bool {
+    fn convert_request(&self, op: &mut Op) -> bool {
         let mut reads = false;
-        change_each(op, &mut |used, revision| {
-            let asked = Revisions::outward(self.base, *revision);
-            let is_foreign = used == Use::Compare && self.foreign.binary_search(&asked).is_ok();
+        for_each_revision(op, &mut |usage, revision| {
+            let sent = RevisionMap::to_cluster(self.base, *revision);
+            let is_foreign =
+                usage == RevisionUse::Compare && self.foreign.binary_search(&sent).is_ok();
             *revision = if is_foreign {
-                NEVER
+                IMPOSSIBLE_REVISION
             } else {
-                self.inward(asked)
+                self.to_plan(sent)
             };
-            reads |= used == Use::Read;
+            reads |= usage == RevisionUse::Read;
         });
         reads
     }
 
-    fn told(&self, reply: &mut Reply) {
-        reply.revision = self.inward(reply.revision);
+    fn convert_reply(&self, reply: &mut Reply) {
+        reply.revision = self.to_plan(reply.revision);
         for pair in &mut reply.kvs {
-            pair.create_revision = self.inward(pair.create_revision);
-            pair.mod_revision = self.inward(pair.mod_revision);
+            pair.create_revision = self.to_plan(pair.create_revision);
+            pair.mod_revision = self.to_plan(pair.mod_revision);
         }
         for reply in &mut reply.responses {
-            self.told(reply);
+            self.convert_reply(reply);
         }
     }
 }
@@ -139,20 +142,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_write_is_left_out() {
-        let revisions = Revisions {
+    fn revisions_of_other_writers_are_skipped() {
+        let revisions = RevisionMap {
             base: 100,
             foreign: vec![102, 103, 106],
         };
-        let plans = [100, 101, 102, 103, 104, 105, 106, 107].map(|it| revisions.inward(it));
-        assert_eq!(plans, [1, 2, 2, 2, 3, 4, 4, 5]);
-        assert_eq!((revisions.inward(0), Revisions::outward(100, 0)), (0, 0));
-        let alone = Revisions {
+        let converted = [100, 101, 102, 103, 104, 105, 106, 107]
+            .map(|cluster_revision| revisions.to_plan(cluster_revision));
+        assert_eq!(converted, [1, 2, 2, 2, 3, 4, 4, 5]);
+        assert_eq!(
+            (revisions.to_plan(0), RevisionMap::to_cluster(100, 0)),
+            (0, 0)
+        );
+        let without_foreign = RevisionMap {
             base: 100,
             foreign: Vec::new(),
         };
         for revision in 1..30 {
-            assert_eq!(alone.inward(Revisions::outward(100, revision)), revision);
+            assert_eq!(
+                without_foreign.to_plan(RevisionMap::to_cluster(100, revision)),
+                revision
+            );
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Runs plans one after another until all have run, the time limit is reached or the program is interrupted.
 
+use crate::admin::InitialAuthState;
 use crate::args::Args;
-use crate::attempt::Ground;
-use crate::failure::Failure;
-use crate::faults::{Commands, left_out};
+use crate::error::LiveError;
+use crate::faults::{FaultCommands, unsupported_faults};
 use crate::interrupt::Interrupt;
-use crate::names::{Names, ROOT, RUNS};
-use crate::results::Results;
-use crate::store::Found;
+use crate::namespace::{Namespace, ROOT, RUN_PREFIX};
+use crate::results::SessionResults;
+use crate::runner::PlanRunner;
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::{for_real_members, live_plan};
 use gatehouse_clients::plan::{Plan, Step, scenarios};
@@ -18,42 +18,42 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// Source of the plans to run.
-enum Source {
+enum PlanSource {
     Scenarios(Vec<Arc<Plan>>),
-    Drawn,
+    Generated,
 }
 
 /// Runs the plans that the command line selects, and returns their results.
-pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
-    let (files, commands) = args.what();
-    let source = source(files, &commands)?;
+pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
+    let (files, commands) = args.scenarios_and_commands();
+    let source = load_plans(files, &commands)?;
     let members = Arc::new(args.members()?);
-    let interrupt = Interrupt::watch();
-    let mut results = Results::new(args.format, &args.report)?;
-    let found = tokio::select! {
+    let interrupt = Interrupt::listen();
+    let mut results = SessionResults::new(args.format, &args.report)?;
+    let initial = tokio::select! {
         biased;
         () = interrupt.wait() => {
             results.finish()?;
             return Ok(results);
         }
-        found = members.find() => found?,
+        initial = members.read_auth_state() => initial?,
     };
     if args.clean {
-        members.clean(&found, &Names::of_all()).await?;
+        members.clean(&initial, &Namespace::all_runs()).await?;
         return Ok(results);
     }
-    check(&found, args.beside_others)?;
-    let looking = tokio::spawn({
+    ensure_cluster_is_usable(&initial, args.beside_others)?;
+    let leader_tracker = tokio::spawn({
         let members = Arc::clone(&members);
-        async move { members.look().await }
+        async move { members.track_leader().await }
     });
-    let ground = Ground {
+    let runner = PlanRunner {
         members,
-        found,
+        initial,
         commands,
         interrupt,
     };
-    let run = format!("{RUNS}{:08x}", random_u64() >> 32);
+    let run = format!("{RUN_PREFIX}{:08x}", random_u64() >> 32);
     let start = Instant::now();
     let is_time_over = || {
         args.minutes
@@ -61,51 +61,54 @@ pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
     };
     for (number, seed) in (0_usize..).zip(args.seed..) {
         let mut plan = match &source {
-            Source::Scenarios(plans) if args.minutes.is_none() && number >= plans.len() => break,
-            Source::Scenarios(plans) => Arc::clone(&plans[number % plans.len()]),
-            Source::Drawn => Arc::new(drawn(seed, &ground)),
+            PlanSource::Scenarios(plans) if args.minutes.is_none() && number >= plans.len() => {
+                break;
+            }
+            PlanSource::Scenarios(plans) => Arc::clone(&plans[number % plans.len()]),
+            PlanSource::Generated => Arc::new(generate_plan(seed, &runner)),
         };
-        if !ground.found.others.is_empty() {
-            if switches(&plan) {
-                return Err(Failure::Usage(format!(
+        if !runner.initial.other_users.is_empty() {
+            if disables_auth(&plan) {
+                return Err(LiveError::Usage(format!(
                     "{}: it switches authentication off, which others need",
                     plan.name
                 )));
             }
-            begin_with_auth(Arc::make_mut(&mut plan));
+            add_auth_setup(Arc::make_mut(&mut plan));
         }
-        if ground.interrupt.came() || is_time_over() {
+        if runner.interrupt.is_set() || is_time_over() {
             break;
         }
         results.begin(&plan.name, seed);
-        let names = Names::of(&format!("{run}/{seed}"));
-        let attempt = match ground.attempt(Arc::clone(&plan), seed, names).await {
+        let names = Namespace::new(&format!("{run}/{seed}"));
+        let result = match runner.run_plan(Arc::clone(&plan), seed, names).await {
             // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
-            Err(failure @ Failure::Cluster(_)) if number > 0 => {
-                ground.outage(&plan, seed).await.ok_or(failure)?
+            Err(failure @ LiveError::Cluster(_)) if number > 0 => {
+                runner.check_outage(&plan, seed).await.ok_or(failure)?
             }
-            attempt => attempt?,
+            result => result?,
         };
-        results.add(&attempt)?;
-        if attempt.is_last || args.until_violation && attempt.verdict.kind == VerdictKind::Violation
+        results.add(&result)?;
+        if result.is_cluster_down
+            || args.until_violation && result.verdict.kind == VerdictKind::Violation
         {
             break;
         }
     }
-    looking.abort();
+    leader_tracker.abort();
     results.finish()?;
     Ok(results)
 }
 
 /// Loads the scenarios in `files` and adapts them to a real cluster. Without files, plans are generated.
-fn source(files: &[PathBuf], commands: &Commands) -> Result<Source, Failure> {
+fn load_plans(files: &[PathBuf], commands: &FaultCommands) -> Result<PlanSource, LiveError> {
     if files.is_empty() {
-        return Ok(Source::Drawn);
+        return Ok(PlanSource::Generated);
     }
     let mut plans = Vec::new();
     for scenario in scenarios::from_files(files)? {
         let mut plan = Plan::clone(&scenario.plan);
-        let missing = left_out(&plan.faults, commands);
+        let missing = unsupported_faults(&plan.faults, commands);
         if !missing.is_empty() {
             let (name, missing) = (&plan.name, missing.join(", "));
             eprintln!("{name}: left out, because no --on has a command for it: {missing}");
@@ -117,28 +120,34 @@ fn source(files: &[PathBuf], commands: &Commands) -> Result<Source, Failure> {
         }
         plans.push(Arc::new(plan));
     }
-    Ok(Source::Scenarios(plans))
+    Ok(PlanSource::Scenarios(plans))
 }
 
 /// Rejects a cluster in which plans would disturb other users or lock them out.
-fn check(found: &Found, beside_others: bool) -> Result<(), Failure> {
-    let refused = |why: &str| Err(Failure::Usage(why.to_owned()));
-    let of_runs = found.others.iter().filter(|user| user.starts_with(RUNS));
-    let left = of_runs.count();
-    if left > 0 && !beside_others {
-        return refused(&format!(
-            "the cluster has {left} users of a run that was killed, or goes on: --clean removes what such runs have left"
+fn ensure_cluster_is_usable(
+    initial: &InitialAuthState,
+    beside_others: bool,
+) -> Result<(), LiveError> {
+    let reject = |reason: &str| Err(LiveError::Usage(reason.to_owned()));
+    let run_users = initial
+        .other_users
+        .iter()
+        .filter(|user| user.starts_with(RUN_PREFIX));
+    let leftover = run_users.count();
+    if leftover > 0 && !beside_others {
+        return reject(&format!(
+            "the cluster has {leftover} users of a run that was killed, or goes on: --clean removes what such runs have left"
         ));
     }
-    match found.others.len() {
-        0 if found.has_root && !found.is_on => refused(
+    match initial.other_users.len() {
+        0 if initial.has_root && !initial.is_auth_enabled => reject(
             "authentication is off, and there is a user root, whose password nobody can check: switch it on, or delete the user",
         ),
         0 => Ok(()),
-        _ if !found.is_on => refused(
+        _ if !initial.is_auth_enabled => reject(
             "authentication is off, and others have users: they would have to log in while plans run",
         ),
-        others if !beside_others => refused(&format!(
+        others if !beside_others => reject(&format!(
             "the cluster has {others} users beside root: --beside-others runs plans all the same"
         )),
         _ => Ok(()),
@@ -146,13 +155,13 @@ fn check(found: &Found, beside_others: bool) -> Result<(), Failure> {
 }
 
 /// Generates the plan for a seed, using only faults that have commands.
-fn drawn(seed: u64, ground: &Ground) -> Plan {
+fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     let mut plan = live_plan(seed);
-    plan.faults = ground.commands.draw(seed);
-    if !ground.found.others.is_empty() {
+    plan.faults = runner.commands.generate_faults(seed);
+    if !runner.initial.other_users.is_empty() {
         // The cluster's other users need authentication to stay enabled.
         for client in &mut plan.clients {
-            client.steps.retain(|step| !is_switch(&step.op));
+            client.steps.retain(|step| !is_auth_disable(&step.op));
         }
     }
     plan
@@ -160,7 +169,7 @@ fn drawn(seed: u64, ground: &Ground) -> Plan {
 
 /// Adds the setup steps that create root and enable authentication, if missing, so that the history matches a cluster
 /// where auth is already on.
-fn begin_with_auth(plan: &mut Plan) {
+fn add_auth_setup(plan: &mut Plan) {
     let has = |wanted: fn(&Op) -> bool| plan.setup.iter().any(|step| wanted(&step.op));
     let (user, role) = (|| ROOT.into(), || ROOT.into());
     let mut missing = Vec::new();
@@ -181,22 +190,22 @@ fn begin_with_auth(plan: &mut Plan) {
     plan.setup.extend(missing.into_iter().map(Step::plain));
 }
 
-fn switches(plan: &Plan) -> bool {
+fn disables_auth(plan: &Plan) -> bool {
     let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
-    steps.any(|step| is_switch(&step.op))
+    steps.any(|step| is_auth_disable(&step.op))
 }
 
-fn is_switch(op: &Op) -> bool {
+fn is_auth_disable(op: &Op) -> bool {
     matches!(op, Op::AuthDisable {})
 }
 
 /// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
 /// removed.
-fn adapt(plan: &mut Plan) -> Result<usize, Failure> {
+fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
-    let unfit = |why: &str| Err(Failure::Usage(format!("{}: {why}", plan.name)));
+    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
-        return unfit("it is about certificates or keys that only simulated members have");
+        return unsupported("it is about certificates or keys that only simulated members have");
     }
     for step in steps {
         let is_about_root = match &step.op {
@@ -208,7 +217,7 @@ fn adapt(plan: &mut Plan) -> Result<usize, Failure> {
             _ => false,
         };
         if is_about_root {
-            return unfit("it changes the user or the role root, which the cluster needs");
+            return unsupported("it changes the user or the role root, which the cluster needs");
         }
     }
     Ok(for_real_members(plan))

@@ -1,13 +1,13 @@
-//! Implements [`Site`], the clients' interface to the cluster, for a real cluster.
+//! Implements [`ClientEnvironment`], the clients' interface to the cluster, for a real cluster.
 
-use crate::members::Members;
-use crate::names::{Names, ROOT};
+use crate::members::AdminClient;
+use crate::namespace::{Namespace, ROOT};
 use crate::revisions;
 use gatehouse::platform::{Channel, random_bytes};
-use gatehouse_clients::chance::Rng;
+use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::labels::Labels;
-use gatehouse_clients::plan::{Issue, MemberName, Members as Chosen, Plan};
-use gatehouse_clients::site::Site;
+use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
+use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,42 +19,42 @@ use tonic::metadata::AsciiMetadataValue;
 
 /// Events and number of calls recorded during a plan.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct RecordedEvents {
     pub(crate) events: Vec<Event>,
     pub(crate) calls: u64,
 }
 
-/// The [`Site`] through which one plan's clients use a real cluster.
-pub(crate) struct Live {
+/// The [`ClientEnvironment`] through which one plan's clients use a real cluster.
+pub(crate) struct LiveSite {
     plan: Arc<Plan>,
     seed: u64,
     labels: Labels,
-    members: Arc<Members>,
-    names: Names,
+    members: Arc<AdminClient>,
+    names: Namespace,
     /// The cluster's revision before the first step.
     base: i64,
     /// Whether the cluster already had a root user before the plan.
     has_root: bool,
     /// Whether the plan's setup has finished.
-    has_begun: AtomicBool,
+    is_setup_done: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
     start: Instant,
-    notes: Mutex<Notes>,
+    recorded: Mutex<RecordedEvents>,
 }
 
-impl Live {
+impl LiveSite {
     pub(crate) fn new(
         (plan, seed): (Arc<Plan>, u64),
-        members: Arc<Members>,
-        names: Names,
+        members: Arc<AdminClient>,
+        names: Namespace,
         (base, has_root): (i64, bool),
-    ) -> Live {
-        let roots = plan.setup.iter().find_map(|step| match &step.op {
+    ) -> LiveSite {
+        let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
             _ => None,
         });
-        let passwords = roots.map(|id| (id, members.password().to_owned()));
-        Live {
+        let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
+        LiveSite {
             labels: Labels::new(&plan),
             plan,
             seed,
@@ -62,41 +62,41 @@ impl Live {
             names,
             base,
             has_root,
-            has_begun: AtomicBool::new(false),
+            is_setup_done: AtomicBool::new(false),
             passwords: Mutex::new(passwords.into_iter().collect()),
             start: Instant::now(),
-            notes: Mutex::default(),
+            recorded: Mutex::default(),
         }
     }
 
     /// Marks the setup as finished. Later calls without a token are no longer sent as root.
-    pub(crate) fn begin(&self) {
-        self.has_begun.store(true, Ordering::Relaxed);
+    pub(crate) fn finish_setup(&self) {
+        self.is_setup_done.store(true, Ordering::Relaxed);
     }
 
     /// Takes the events recorded so far. Later events are not part of the history.
-    pub(crate) fn take(&self) -> Notes {
-        std::mem::take(&mut self.notes())
+    pub(crate) fn take_recorded(&self) -> RecordedEvents {
+        std::mem::take(&mut self.lock_recorded())
     }
 
-    fn notes(&self) -> MutexGuard<'_, Notes> {
+    fn lock_recorded(&self) -> MutexGuard<'_, RecordedEvents> {
         // Every update is a single push, so a poisoned lock still holds consistent data.
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, notes: &mut Notes, what: What) {
+    fn push(&self, recorded: &mut RecordedEvents, what: What) {
         let at_us = u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX);
-        notes.events.push(Event { at_us, what });
+        recorded.events.push(Event { at_us, what });
     }
 
     /// Returns whether `op` is a setup step that creates root or grants its role, in a cluster that already has root.
-    fn is_done(&self, op: &Op) -> bool {
+    fn is_redundant_root_setup(&self, op: &Op) -> bool {
         let is_about_root = match op {
             Op::UserAdd { user, .. } => user == ROOT,
             Op::GrantRole { user, role } => user == ROOT && role == ROOT,
             _ => false,
         };
-        is_about_root && self.has_root && !self.has_begun.load(Ordering::Relaxed)
+        is_about_root && self.has_root && !self.is_setup_done.load(Ordering::Relaxed)
     }
 
     fn followers(&self) -> Vec<u64> {
@@ -111,7 +111,7 @@ impl Live {
     }
 }
 
-impl Site for Live {
+impl ClientEnvironment for LiveSite {
     fn plan(&self) -> &Arc<Plan> {
         &self.plan
     }
@@ -125,9 +125,9 @@ impl Site for Live {
     }
 
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
-        let mut notes = self.notes();
-        notes.calls += 1;
-        let call = notes.calls;
+        let mut recorded = self.lock_recorded();
+        recorded.calls += 1;
+        let call = recorded.calls;
         let what = What::Invoke {
             call,
             client: client.into(),
@@ -135,12 +135,12 @@ impl Site for Live {
             token,
             op: Box::new(op.clone()),
         };
-        self.push(&mut notes, what);
+        self.push(&mut recorded, what);
         call
     }
 
     fn event(&self, what: What) {
-        self.push(&mut self.notes(), what);
+        self.push(&mut self.lock_recorded(), what);
     }
 
     /// Ignores unmet expectations: they describe the simulated cluster and need not hold for a real one.
@@ -157,18 +157,18 @@ impl Site for Live {
     fn choose(&self, members: &Chosen, turn: &mut usize, rng: &mut Rng) -> u64 {
         let any = |rng: &mut Rng| rng.between(1, self.members.count());
         match members {
-            Chosen::One(member) => self.members.fit(*member),
+            Chosen::One(member) => self.members.wrap_member(*member),
             Chosen::Rotate(list) => {
                 let member = list[*turn % list.len()];
                 *turn += 1;
-                self.members.fit(member)
+                self.members.wrap_member(member)
             }
-            Chosen::Named(MemberName::Any) => any(rng),
-            Chosen::Named(MemberName::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
-            Chosen::Named(MemberName::Follower) => {
+            Chosen::Named(MemberRole::Any) => any(rng),
+            Chosen::Named(MemberRole::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
+            Chosen::Named(MemberRole::Follower) => {
                 rng.pick(&self.followers()).copied().unwrap_or(1)
             }
-            Chosen::Named(MemberName::LastFollower) => {
+            Chosen::Named(MemberRole::LastFollower) => {
                 self.followers().last().copied().unwrap_or(1)
             }
         }
@@ -187,7 +187,7 @@ impl Site for Live {
             .passwords
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let drawn = || {
+        let generate = || {
             random_bytes::<16>()
                 .iter()
                 .fold(String::new(), |mut text, byte| {
@@ -195,7 +195,10 @@ impl Site for Live {
                     text
                 })
         };
-        passwords.entry(id.to_owned()).or_insert_with(drawn).clone()
+        passwords
+            .entry(id.to_owned())
+            .or_insert_with(generate)
+            .clone()
     }
 
     /// Recognises a JWT by its three parts. Only the cluster can verify the claims, so they are left empty.
@@ -209,25 +212,25 @@ impl Site for Live {
         })
     }
 
-    fn issue(&self, _told: AuthStatus, _issue: &Issue) -> Option<String> {
+    fn issue(&self, _status: AuthStatus, _issue: &ExternalJwt) -> Option<String> {
         None
     }
 
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
-        let has_begun = self.has_begun.load(Ordering::Relaxed);
-        self.members.token().filter(|_| !has_begun)
+        let is_setup_done = self.is_setup_done.load(Ordering::Relaxed);
+        self.members.token().filter(|_| !is_setup_done)
     }
 
     fn outward<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
-        if self.is_done(op) {
+        if self.is_redundant_root_setup(op) {
             return Cow::Owned(Op::UserGet { user: ROOT.into() });
         }
-        let mut op = self.names.outward(op);
-        revisions::outward(self.base, &mut op);
+        let mut op = self.names.add_prefixes(op);
+        revisions::convert_op_to_cluster(self.base, &mut op);
         Cow::Owned(op)
     }
 
     fn inward(&self, op: &Op, reply: Reply) -> Reply {
-        self.names.inward(op, reply)
+        self.names.strip_prefixes(op, reply)
     }
 }

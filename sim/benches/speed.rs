@@ -7,7 +7,7 @@
 
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
-use gatehouse_sim::run::{Options, Work, run, run_all};
+use gatehouse_sim::run::{Options, RunSpec, run, run_all};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -26,12 +26,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let scenario = scenarios::named("login-vs-change-password")?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     for jobs in [1, cores] {
-        let one = |seed| Work {
+        let spec_for_seed = |seed| RunSpec {
             plan: Arc::clone(&scenario.plan),
             seed,
             options: Options::default(),
         };
-        let work: Vec<Work> = (1..=SEEDS).map(one).collect();
+        let work: Vec<RunSpec> = (1..=SEEDS).map(spec_for_seed).collect();
         let start = Instant::now();
         let mut ok = 0;
         run_all(&work, jobs, |run| {
@@ -44,7 +44,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "login-vs-change-password, {jobs} job(s): {ok} of {SEEDS} ok in {seconds:.2} s = {rate:.0} seeds/min"
         );
     }
-    let idle = Arc::new(idle()?);
+    let idle = Arc::new(idle_plan()?);
     let start = Instant::now();
     let run = run(&idle, 1, &Options::default());
     let rate = run.virtual_time.as_secs_f64() / start.elapsed().as_secs_f64();
@@ -56,7 +56,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Returns a plan for three idle members, with a single call after a long pause.
-fn idle() -> Result<Plan, Box<dyn std::error::Error>> {
+fn idle_plan() -> Result<Plan, Box<dyn std::error::Error>> {
     let pause = IDLE_SECONDS * 1_000;
     let text = format!(
         "version = 1\nname = \"idle\"\nlimit_ms = {}\n[[client]]\nname = \"sleeper\"\n\

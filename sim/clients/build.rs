@@ -24,7 +24,10 @@ fn main() -> io::Result<()> {
                 files.push(entry?.path());
             }
         }
-        files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
+        files.retain(|file| {
+            file.extension()
+                .is_some_and(|extension| extension == "toml")
+        });
         files.sort();
         let _ = writeln!(lists, "const {name}: &[(&str, &str)] = &[");
         for file in files {

@@ -18,3 +18,6 @@ pub mod shrink;
 
 // Plans and their generator are in a separate crate, because they are also used with real clusters.
 pub use gatehouse_clients::{fuzz, plan};
+
+// Former names of public items.
+mod deprecated;

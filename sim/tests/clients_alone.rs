@@ -17,9 +17,9 @@ use std::sync::Arc;
 const LIVE_PLANS: u64 = 40;
 
 /// Maximum number of lines in a readable explanation, including the description of the preceding state.
-const LINES_MAX: usize = 32;
+const EXPLANATION_LINES_MAX: usize = 32;
 
-fn simulated(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
+fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
     let scenario = scenarios::named(name).unwrap();
     let options = Options {
         bug: bug.map(|slug| Bug::named(slug)[0]),
@@ -31,11 +31,11 @@ fn simulated(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
 }
 
 /// Runs a scenario and returns its history without the events reported by members.
-fn told_by_clients(name: &str, seed: u64, bug: Option<&str>) -> History {
-    stripped(simulated(name, seed, bug, true).history)
+fn client_only_history(name: &str, seed: u64, bug: Option<&str>) -> History {
+    without_member_events(run_scenario(name, seed, bug, true).history)
 }
 
-fn stripped(mut history: History) -> History {
+fn without_member_events(mut history: History) -> History {
     history.events.retain(|event| {
         matches!(
             event.what,
@@ -46,10 +46,10 @@ fn stripped(mut history: History) -> History {
 }
 
 #[test]
-fn right_runs_are_ok_by_what_clients_saw() {
+fn correct_runs_pass_the_client_only_check() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
-            let verdict = verdict_of(&told_by_clients(name, seed, None));
+            let verdict = verdict_of(&client_only_history(name, seed, None));
             assert_eq!(verdict.kind, VerdictKind::Ok, "{name} {seed}: {verdict:?}");
         }
     }
@@ -58,26 +58,26 @@ fn right_runs_are_ok_by_what_clients_saw() {
 /// Plans for real clusters are checked without member events. This test simulates such plans and requires that none is
 /// a violation and at least 90 % are "ok".
 #[test]
-fn drawn_plans_for_real_members_are_settled_by_what_clients_saw() {
+fn generated_live_plans_mostly_pass_the_client_only_check() {
     let options = Options {
         general: true,
         brief: true,
         ..Options::default()
     };
-    let mut settled = 0;
+    let mut passed = 0;
     for seed in 1..=LIVE_PLANS {
         let plan = live_plan(seed);
         plan.check().unwrap();
         let run = run(&Arc::new(plan), seed, &options);
-        let verdict = verdict_of(&stripped(run.history));
+        let verdict = verdict_of(&without_member_events(run.history));
         assert_ne!(verdict.kind, VerdictKind::Violation, "{seed}: {verdict:?}");
-        settled += u64::from(verdict.kind == VerdictKind::Ok);
+        passed += u64::from(verdict.kind == VerdictKind::Ok);
     }
-    assert!(settled * 10 >= LIVE_PLANS * 9, "{settled} of {LIVE_PLANS}");
+    assert!(passed * 10 >= LIVE_PLANS * 9, "{passed} of {LIVE_PLANS}");
 }
 
 #[test]
-fn planted_bugs_show_in_what_clients_saw() {
+fn planted_bugs_are_detected_in_client_only_histories() {
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
@@ -85,8 +85,8 @@ fn planted_bugs_show_in_what_clients_saw() {
         ("role-deleted", "role-delete-keeps-cache"),
     ] {
         for seed in 1..=2 {
-            let run = simulated(name, seed, Some(bug), false);
-            let verdict = verdict_of(&stripped(run.history));
+            let run = run_scenario(name, seed, Some(bug), false);
+            let verdict = verdict_of(&without_member_events(run.history));
             assert_eq!(
                 verdict.kind,
                 VerdictKind::Violation,
@@ -94,30 +94,36 @@ fn planted_bugs_show_in_what_clients_saw() {
             );
             assert!(verdict.calls.len() <= 9, "{bug} {seed}: {verdict:?}");
             let explanation = &run.verdict.explanation;
-            let says = |words: &str| explanation.iter().any(|line| line.contains(words));
+            let mentions = |text: &str| explanation.iter().any(|line| line.contains(text));
             assert!(
-                says("the clients' answers alone also show a mistake"),
+                mentions("the clients' answers alone also show a mistake"),
                 "{bug} {seed}: {explanation:?}"
             );
-            assert!(says(" index "), "{bug} {seed}: {explanation:?}");
-            assert!(explanation.len() <= LINES_MAX, "{explanation:?}");
+            assert!(mentions(" index "), "{bug} {seed}: {explanation:?}");
+            assert!(
+                explanation.len() <= EXPLANATION_LINES_MAX,
+                "{explanation:?}"
+            );
         }
     }
 }
 
 /// The responses of the calls in a counterexample are enough to show the violation, and each of them is needed.
 #[test]
-fn the_calls_that_are_named_contradict_each_other_and_no_fewer_do() {
+fn counterexamples_are_sufficient_and_minimal() {
     let minimal = std::thread::scope(|scope| {
         // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
-        let tried = (2..=4).map(|seed| scope.spawn(move || how_many_are_minimal(seed)));
-        let tried: Vec<_> = tried.collect();
-        tried.into_iter().map(|it| it.join().unwrap()).sum::<u32>()
+        let threads = (2..=4).map(|seed| scope.spawn(move || count_minimal_counterexamples(seed)));
+        let threads: Vec<_> = threads.collect();
+        threads
+            .into_iter()
+            .map(|handle| handle.join().unwrap())
+            .sum::<u32>()
     });
     assert!(minimal >= 8, "only {minimal} of 12 are known to be minimal");
 }
 
-fn how_many_are_minimal(seed: u64) -> u32 {
+fn count_minimal_counterexamples(seed: u64) -> u32 {
     let mut minimal = 0;
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
@@ -125,24 +131,28 @@ fn how_many_are_minimal(seed: u64) -> u32 {
         ("role-deleted", "role-delete-keeps-cache"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
     ] {
-        let history = told_by_clients(name, seed, Some(bug));
+        let history = client_only_history(name, seed, Some(bug));
         let verdict = verdict_of(&history);
         assert_eq!(verdict.kind, VerdictKind::Violation, "{name} {seed}");
-        let named = &verdict.calls;
-        let alone = verdict_of(&lost_but(&history, named));
+        let counterexample = &verdict.calls;
+        let alone = verdict_of(&with_only_responses_of(&history, counterexample));
         assert_eq!(
             alone.kind,
             VerdictKind::Violation,
             "{name} {seed}: {verdict:#?} {alone:#?}"
         );
         // The checker may run out of budget before it can prove that the counterexample is minimal.
-        if named.len() > 1 && !verdict.explanation[0].contains("without any one") {
+        if counterexample.len() > 1 && !verdict.explanation[0].contains("without any one") {
             continue;
         }
         minimal += 1;
-        for call in named {
-            let fewer: Vec<u64> = named.iter().copied().filter(|it| it != call).collect();
-            let rest = verdict_of(&lost_but(&history, &fewer));
+        for call in counterexample {
+            let fewer: Vec<u64> = counterexample
+                .iter()
+                .copied()
+                .filter(|other| other != call)
+                .collect();
+            let rest = verdict_of(&with_only_responses_of(&history, &fewer));
             assert_eq!(
                 rest.kind,
                 VerdictKind::Ok,
@@ -155,11 +165,11 @@ fn how_many_are_minimal(seed: u64) -> u32 {
 
 /// Replacing responses in a correct history with unknown outcomes must never produce a violation.
 #[test]
-fn a_right_run_with_lost_answers_is_no_violation() {
-    let history = told_by_clients("role-deleted", 1, None);
+fn correct_history_with_lost_responses_is_not_a_violation() {
+    let history = client_only_history("role-deleted", 1, None);
     for call in [20, 25, 26, 48, 60] {
         for kept in [vec![call], vec![20, call], vec![25, 48, call]] {
-            let verdict = verdict_of(&lost_but(&history, &kept));
+            let verdict = verdict_of(&with_only_responses_of(&history, &kept));
             assert_ne!(
                 verdict.kind,
                 VerdictKind::Violation,
@@ -170,7 +180,7 @@ fn a_right_run_with_lost_answers_is_no_violation() {
 }
 
 /// Returns a copy of `history` in which every call except those in `kept` has an unknown outcome.
-fn lost_but(history: &History, kept: &[u64]) -> History {
+fn with_only_responses_of(history: &History, kept: &[u64]) -> History {
     let mut history = history.clone();
     for event in &mut history.events {
         if let What::Return { call, outcome } = &mut event.what

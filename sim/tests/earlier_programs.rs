@@ -63,7 +63,7 @@ async fn serve() {
 }
 
 #[test]
-fn a_member_starts_as_it_always_did() {
+fn member_starts_with_the_configuration_of_an_earlier_release() {
     let runtime = Runtime::with_seed_and_config(1, madsim::Config::default());
     let machine = runtime.create_node().ip("10.0.0.1".parse().unwrap());
     let _machine = machine.init(serve).build();

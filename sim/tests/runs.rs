@@ -22,7 +22,7 @@ member = [1, 2, 3]
 steps = [{ do = "put", key = "k", value = "v", after_ms = [50, 150], repeat = 20, timeout_ms = 500 }]
 "#;
 
-fn simulated(text: &str, general: bool) -> Run {
+fn run_plan(text: &str, general: bool) -> Run {
     let plan: Plan = toml::from_str(text).unwrap();
     plan.check().unwrap();
     run(
@@ -40,8 +40,8 @@ fn verdict(run: &Run) -> (VerdictKind, Option<&str>) {
 }
 
 #[test]
-fn a_run_that_saw_enough_is_ok() {
-    let run = simulated(&format!("{BASE}[expect]\nallowed = 20\n"), false);
+fn run_that_reaches_its_expected_counts_is_ok() {
+    let run = run_plan(&format!("{BASE}[expect]\nallowed = 20\n"), false);
     assert_eq!(
         verdict(&run),
         (VerdictKind::Ok, None),
@@ -52,9 +52,9 @@ fn a_run_that_saw_enough_is_ok() {
 }
 
 #[test]
-fn a_run_that_saw_too_little_is_undecided_even_without_the_scenarios_expectations() {
+fn run_below_its_expected_counts_is_undecided_even_in_general_mode() {
     for general in [false, true] {
-        let run = simulated(&format!("{BASE}[expect]\ndenied = 1\n"), general);
+        let run = run_plan(&format!("{BASE}[expect]\ndenied = 1\n"), general);
         assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
         assert!(
             run.verdict
@@ -67,8 +67,8 @@ fn a_run_that_saw_too_little_is_undecided_even_without_the_scenarios_expectation
 }
 
 #[test]
-fn a_run_over_its_limit_is_stuck() {
-    let run = simulated(
+fn run_that_exceeds_its_time_limit_is_stuck() {
+    let run = run_plan(
         &BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1),
         false,
     );
@@ -84,9 +84,9 @@ fn a_run_over_its_limit_is_stuck() {
 }
 
 #[test]
-fn an_expectation_of_the_scenario_counts_unless_the_properties_alone_judge() {
+fn unmet_step_expectation_is_a_violation_except_in_general_mode() {
     let text = BASE.replacen("repeat = 20", "repeat = 20, expect = \"refused\"", 1);
-    let run = simulated(&text, false);
+    let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Violation, Some("scenario")));
     let call = run.verdict.calls[0];
     assert_eq!(
@@ -95,33 +95,33 @@ fn an_expectation_of_the_scenario_counts_unless_the_properties_alone_judge() {
             "client \"writer\", call {call}: the scenario expects \"refused\" of put k, and it was done with revision 2"
         )
     );
-    assert_eq!(verdict(&simulated(&text, true)), (VerdictKind::Ok, None));
+    assert_eq!(verdict(&run_plan(&text, true)), (VerdictKind::Ok, None));
 }
 
 #[test]
-fn a_gap_longer_than_the_scenario_allows_is_stuck() {
+fn run_is_stuck_if_a_client_waits_longer_than_max_gap_ms() {
     let faulty = format!(
         "{}[expect]\nmax_gap_ms = 300\n[[fault]]\nkind = \"kill\"\nmember = \"leader\"\nat_ms = 300\nfor_ms = 3000\n",
         BASE.replacen("member = [1, 2, 3]", "member = [1, 2, 3]\nretry = true", 1)
     );
-    let run = simulated(&faulty, false);
+    let run = run_plan(&faulty, false);
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
     assert!(
         run.verdict.sentence.contains("the scenario allows 300 ms"),
         "{}",
         run.verdict.sentence
     );
-    assert_eq!(verdict(&simulated(&faulty, true)), (VerdictKind::Ok, None));
+    assert_eq!(verdict(&run_plan(&faulty, true)), (VerdictKind::Ok, None));
 }
 
 #[test]
-fn a_setup_that_is_refused_is_no_run() {
+fn run_with_a_rejected_setup_step_is_undecided() {
     let text = BASE.replacen(
         "name = \"small\"",
         "name = \"small\"\nsetup = [{ do = \"user-delete\", user = \"nobody\" }]",
         1,
     );
-    let run = simulated(&text, false);
+    let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("setup")));
     assert_eq!(
         run.verdict.sentence,
@@ -130,7 +130,7 @@ fn a_setup_that_is_refused_is_no_run() {
 }
 
 #[test]
-fn every_kind_of_fault_strikes_and_heals() {
+fn each_fault_kind_is_recorded_and_the_cluster_recovers() {
     let faults = [
         ("kind = \"kill\"\nmember = \"leader\"", "kill n"),
         ("kind = \"kill\"\nmember = 1\nfor_ms = 300", "restart n1"),
@@ -170,8 +170,8 @@ fn every_kind_of_fault_strikes_and_heals() {
         ),
         ("kind = \"heal\"", "heal"),
     ];
-    for (fault, said) in faults {
-        let run = simulated(
+    for (fault, expected_prefix) in faults {
+        let run = run_plan(
             &format!("{BASE}[[fault]]\nat_ms = [200, 400]\n{fault}\n"),
             false,
         );
@@ -181,7 +181,7 @@ fn every_kind_of_fault_strikes_and_heals() {
             "{fault}: {}",
             run.verdict.sentence
         );
-        let mut told = run
+        let mut recorded = run
             .history
             .events
             .iter()
@@ -190,7 +190,7 @@ fn every_kind_of_fault_strikes_and_heals() {
                 _ => None,
             });
         assert!(
-            said.is_empty() || told.any(|what| what.starts_with(said)),
+            expected_prefix.is_empty() || recorded.any(|what| what.starts_with(expected_prefix)),
             "{fault}"
         );
     }
@@ -198,7 +198,7 @@ fn every_kind_of_fault_strikes_and_heals() {
 
 /// Member n1 signs JWTs with a TTL of two seconds, and its clock is ten seconds behind the other members' clocks.
 #[test]
-fn a_client_gives_up_where_no_new_token_can_be_good() {
+fn client_stops_retrying_when_clock_skew_expires_every_new_jwt() {
     let text = r#"
 version = 1
 name = "apart"
@@ -232,7 +232,7 @@ member = 3
 ms = 10000
 at_ms = 0
 "#;
-    let run = simulated(text, false);
+    let run = run_plan(text, false);
     assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
 }
 
@@ -249,18 +249,18 @@ fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
 }
 
 #[test]
-fn every_message_of_a_calm_run_arrives() {
-    let run = simulated(BASE, false);
-    let over = run.history.events.last().unwrap().at_us / 1000;
+fn raft_messages_arrive_promptly_in_a_fault_free_run() {
+    let run = run_plan(BASE, false);
+    let end_ms = run.history.events.last().unwrap().at_us / 1000;
     for (sent, end, group) in messages(&run) {
-        let is_right = match end {
+        let is_expected = match end {
             // The network latency is at most 10 ms, and no message here is queued behind another.
             MessageEnd::Arrived(at) => (1..15).contains(&(at - sent)),
             // Messages can be lost at first, because the members start one after another.
             MessageEnd::Lost(_) => sent < 1_000,
-            MessageEnd::Open => sent + 15 > over,
+            MessageEnd::Open => sent + 15 > end_ms,
         };
-        assert!(is_right, "{sent} ms, {end:?}: {group:?}");
+        assert!(is_expected, "{sent} ms, {end:?}: {group:?}");
     }
     let kinds = [
         ("app", 40),
@@ -269,15 +269,18 @@ fn every_message_of_a_calm_run_arrives() {
         ("prop", 10),
         ("vote-resp", 1),
     ];
-    for (kind, least) in kinds {
+    for (kind, minimum) in kinds {
         let messages = messages(&run);
-        let many = messages.iter().filter(|(.., it)| &*it.kind == kind).count();
-        assert!(many >= least, "{kind}: {many}");
+        let count = messages
+            .iter()
+            .filter(|(.., message)| &*message.kind == kind)
+            .count();
+        assert!(count >= minimum, "{kind}: {count}");
     }
 }
 
 #[test]
-fn a_lost_message_says_why() {
+fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
     let rows = [
         ("kind = \"cut-off\"\nmember = 2\nfor_ms = 3000", "partition"),
         ("kind = \"isolate\"\nmember = 2\nfor_ms = 3000", "partition"),
@@ -295,18 +298,20 @@ fn a_lost_message_says_why() {
         ),
     ];
     for (fault, reason) in rows {
-        let run = simulated(&format!("{BASE}[[fault]]\nat_ms = 500\n{fault}\n"), false);
+        let run = run_plan(&format!("{BASE}[[fault]]\nat_ms = 500\n{fault}\n"), false);
         let mut lost = messages(&run);
         lost.retain(|(_, end, _)| **end == MessageEnd::Lost(reason.into()));
-        let is_missed = |(.., it): &(u64, &MessageEnd, &Messages)| &*it.kind == "app" && it.to == 2;
-        assert!(lost.iter().any(is_missed), "{fault}");
-        let is_hit = |it: &Messages| reason == "message loss" || [it.from, it.to].contains(&2);
-        assert!(lost.iter().all(|(.., it)| is_hit(it)), "{fault}");
+        let is_append_to_n2 =
+            |(.., group): &(u64, &MessageEnd, &Messages)| &*group.kind == "app" && group.to == 2;
+        assert!(lost.iter().any(is_append_to_n2), "{fault}");
+        let is_affected =
+            |group: &Messages| reason == "message loss" || [group.from, group.to].contains(&2);
+        assert!(lost.iter().all(|(.., group)| is_affected(group)), "{fault}");
     }
 }
 
 #[test]
-fn to_keep_messages_changes_no_run_and_costs_little_room() {
+fn recording_messages_keeps_the_trace_hash_and_adds_little_history_size() {
     let scenario = gatehouse_sim::plan::scenarios::named("new-enemy").unwrap();
     let [with, without] = [false, true].map(|brief| {
         let options = Options {
@@ -326,18 +331,18 @@ fn to_keep_messages_changes_no_run_and_costs_little_room() {
 }
 
 #[test]
-fn a_history_says_how_its_run_ended() {
+fn history_records_whether_the_run_completed_or_got_stuck() {
     let limited = BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1);
-    let stuck = simulated(&limited, false);
-    let judged = gatehouse_judge::verdict_of(&stuck.history);
-    assert_eq!(judged.kind, VerdictKind::Stuck);
-    assert_eq!(judged.sentence, stuck.verdict.sentence);
-    let ended = simulated(BASE, false).history;
+    let stuck = run_plan(&limited, false);
+    let checked = gatehouse_judge::verdict_of(&stuck.history);
+    assert_eq!(checked.kind, VerdictKind::Stuck);
+    assert_eq!(checked.sentence, stuck.verdict.sentence);
+    let ended = run_plan(BASE, false).history;
     assert_eq!(ended.end(), Some(Ok(())));
 }
 
 #[test]
-fn what_explains_a_verdict_speaks_of_its_calls() {
+fn explanation_mentions_a_call_named_in_the_verdict() {
     let scenario = gatehouse_sim::plan::scenarios::named("stolen-token").unwrap();
     let options = Options {
         bug: gatehouse::planted::Bug::named("credential-change-keeps-tokens/a")
@@ -347,19 +352,23 @@ fn what_explains_a_verdict_speaks_of_its_calls() {
     };
     let found = run(&scenario.plan, 1, &options).verdict;
     let mut lines = found.explanation.iter();
-    let told = lines
+    let summary = lines
         .find(|line| line.contains("explains the answers of"))
         .unwrap();
-    let named = |call: &u64| told.split([' ', ',']).any(|word| word == call.to_string());
+    let is_mentioned = |call: &u64| {
+        summary
+            .split([' ', ','])
+            .any(|word| word == call.to_string())
+    };
     assert!(
-        found.calls.iter().any(named),
+        found.calls.iter().any(is_mentioned),
         "{found}\n{}",
         found.explanation.join("\n")
     );
 }
 
 #[test]
-fn a_final_check_without_room_for_its_tokens_is_undecided() {
+fn liveness_check_blocked_by_the_token_limit_is_undecided() {
     let plan = r#"
 version = 1
 name = "full"
@@ -373,9 +382,9 @@ tokens = { per_user_max = 3, total_max = 4 }
 liveness = { user = "root", password = "root-1" }
 client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = "alice-1", repeat = 3 }] }]
 "#;
-    let run = simulated(plan, false);
+    let run = run_plan(plan, false);
     assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("P17")));
     assert!(run.verdict.sentence.contains("tokens.total_max = 4"));
-    let roomy = simulated(&plan.replace("total_max = 4", "total_max = 6"), false);
-    assert_eq!(verdict(&roomy), (VerdictKind::Ok, None));
+    let with_higher_limit = run_plan(&plan.replace("total_max = 4", "total_max = 6"), false);
+    assert_eq!(verdict(&with_higher_limit), (VerdictKind::Ok, None));
 }

@@ -10,7 +10,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::What;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::plan::Shown;
+use gatehouse_sim::plan::ShownBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{Options, PASSWORD_MARKER, Run, log_lines, run};
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -30,14 +30,14 @@ fn main() -> ExitCode {
     };
     let mut trials: Vec<Trial> = Vec::new();
     for scenario in &scenarios {
-        trials.extend(verdicts(scenario));
-        trials.extend(planted(scenario));
-        trials.push(determinism(scenario));
-        trials.push(secrets(scenario));
+        trials.extend(pinned_seed_tests(scenario));
+        trials.extend(bug_detection_tests(scenario));
+        trials.push(determinism_test(scenario));
+        trials.push(password_leak_test(scenario));
     }
-    trials.push(every_bug_is_shown(&scenarios));
+    trials.push(bug_coverage_test(&scenarios));
     match scenarios::found() {
-        Ok(found) => trials.extend(found.iter().flat_map(verdicts)),
+        Ok(found) => trials.extend(found.iter().flat_map(pinned_seed_tests)),
         Err(error) => {
             eprintln!("{error}");
             return ExitCode::FAILURE;
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
-fn name(kind: &str, scenario: &Scenario, rest: &str) -> String {
+fn test_name(kind: &str, scenario: &Scenario, rest: &str) -> String {
     format!("{kind}::{}::{rest}", scenario.plan.name)
 }
 
@@ -58,7 +58,7 @@ fn first_seed(scenario: &Scenario) -> Result<u64, Failed> {
         .ok_or("the scenario pins no seed")?)
 }
 
-fn described(run: &Run) -> String {
+fn describe_verdict(run: &Run) -> String {
     format!(
         "{:?} {:?}: {}",
         run.verdict.kind, run.verdict.property, run.verdict.sentence
@@ -66,16 +66,16 @@ fn described(run: &Run) -> String {
 }
 
 /// Returns one test per pinned seed, which checks that the scenario passes without a planted bug.
-fn verdicts(scenario: &Scenario) -> impl Iterator<Item = Trial> {
+fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     scenario.plan.seeds.clone().into_iter().map(|seed| {
         let plan = Arc::clone(&scenario.plan);
         Trial::test(
-            name("passes", scenario, &format!("seed_{seed}")),
+            test_name("passes", scenario, &format!("seed_{seed}")),
             move || {
                 let run = run(&plan, seed, &Options::default());
                 match run.verdict.kind {
                     VerdictKind::Ok => Ok(()),
-                    _ => Err(described(&run).into()),
+                    _ => Err(describe_verdict(&run).into()),
                 }
             },
         )
@@ -84,19 +84,19 @@ fn verdicts(scenario: &Scenario) -> impl Iterator<Item = Trial> {
 
 /// Returns tests that the checker detects each of the scenario's planted bugs on the first pinned seed, both with and
 /// without the scenario's expectations.
-fn planted(scenario: &Scenario) -> impl Iterator<Item = Trial> {
-    let named = |shown: &Shown| {
+fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
+    let bugs_of = |shown: &ShownBug| {
         let by = shown.by.clone();
         Bug::named(&shown.bug)
             .into_iter()
             .map(move |bug| (bug, by.clone()))
     };
-    let bugs = scenario.plan.shows.iter().flat_map(named);
+    let bugs = scenario.plan.shows.iter().flat_map(bugs_of);
     bugs.flat_map(|(bug, by)| [(bug, by.clone(), false), (bug, by, true)])
         .map(|(bug, by, general)| {
             let scenario = scenario.clone();
-            let how = if general { "general" } else { "scenario" };
-            let name = name("finds", &scenario, &format!("{}::{how}", bug.slug()));
+            let mode = if general { "general" } else { "scenario" };
+            let name = test_name("finds", &scenario, &format!("{}::{mode}", bug.slug()));
             Trial::test(name, move || {
                 let seed = first_seed(&scenario)?;
                 let run = run(
@@ -111,18 +111,22 @@ fn planted(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                     },
                 );
                 let property = run.verdict.property.as_deref().unwrap_or_default();
-                let by_whom = run
+                let client = run
                     .verdict
                     .calls
                     .first()
                     .and_then(|call| caller(&run, *call));
-                let is_right_call =
-                    by.is_empty() || by_whom.is_some_and(|name| by.iter().any(|by| by == name));
-                if run.found_bug() && bug.properties().contains(&property) && is_right_call {
+                let is_expected_client =
+                    by.is_empty() || client.is_some_and(|name| by.iter().any(|by| by == name));
+                if run.found_bug() && bug.properties().contains(&property) && is_expected_client {
                     Ok(())
                 } else {
-                    let wanted = bug.properties().join(" or ");
-                    Err(format!("wanted {wanted} by {by:?}, got {}", described(&run)).into())
+                    let expected = bug.properties().join(" or ");
+                    Err(format!(
+                        "wanted {expected} by {by:?}, got {}",
+                        describe_verdict(&run)
+                    )
+                    .into())
                 }
             })
         })
@@ -141,9 +145,9 @@ fn caller(run: &Run, number: u64) -> Option<&str> {
 
 /// Returns a test that a seed always produces the same trace hash, with or without logging and regardless of earlier
 /// runs in the process, and that a different seed produces a different hash.
-fn determinism(scenario: &Scenario) -> Trial {
+fn determinism_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
-    Trial::test(name("repeats", &scenario, "same_hash"), move || {
+    Trial::test(test_name("repeats", &scenario, "same_hash"), move || {
         let seed = first_seed(&scenario)?;
         let hash = |seed, options: &Options| run(&scenario.plan, seed, options).trace_hash;
         let quiet = Options {
@@ -170,12 +174,12 @@ fn determinism(scenario: &Scenario) -> Trial {
 }
 
 /// Returns a test that no password appears in the history or in Gatehouse's log at trace level.
-fn secrets(scenario: &Scenario) -> Trial {
+fn password_leak_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(
-        name("keeps_secrets", &scenario, "log_and_history"),
+        test_name("keeps_secrets", &scenario, "log_and_history"),
         move || {
-            let lines = Lines::default();
+            let lines = LogBuffer::default();
             let written = lines.clone();
             let log = log_lines::to("warn,gatehouse=trace,gatehouse_sim=trace", move || {
                 written.clone()
@@ -205,37 +209,37 @@ fn secrets(scenario: &Scenario) -> Trial {
 }
 
 /// Returns a test that every planted bug is listed in the `shows` field of at least one scenario.
-fn every_bug_is_shown(scenarios: &[Scenario]) -> Trial {
+fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
     let shown: Vec<Bug> = scenarios
         .iter()
         .flat_map(|scenario| &scenario.plan.shows)
         .flat_map(|shown| Bug::named(&shown.bug))
         .collect();
     Trial::test("finds::every_bug_has_a_scenario", move || {
-        let hidden: Vec<&str> = Bug::ALL
+        let uncovered: Vec<&str> = Bug::ALL
             .into_iter()
             .filter(|bug| !shown.contains(bug))
             .map(Bug::slug)
             .collect();
-        if hidden.is_empty() {
+        if uncovered.is_empty() {
             Ok(())
         } else {
-            Err(format!("no scenario shows {}", hidden.join(", ")).into())
+            Err(format!("no scenario shows {}", uncovered.join(", ")).into())
         }
     })
 }
 
 /// In-memory buffer for log output. Clones share the same buffer.
 #[derive(Clone, Default)]
-struct Lines(Arc<Mutex<Vec<u8>>>);
+struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Lines {
+impl LogBuffer {
     fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock().unwrap()).into_owned()
     }
 }
 
-impl Write for Lines {
+impl Write for LogBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap().extend_from_slice(bytes);
         Ok(bytes.len())

@@ -9,65 +9,69 @@ mod service;
 mod tests;
 
 use crate::node::Node;
-use crate::platform::{Traffic, Watched};
+use crate::platform::{Traffic, WatchedValue};
 use crate::state::v2::V2Auth;
 use axum::Router;
 pub(crate) use http::BrowserRules;
-pub(crate) use http::waiting::waiting;
-pub(crate) use service::Credentials;
+pub(crate) use http::waiting::waiting_router;
+pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
 
 /// Options for the client-facing API: optional endpoints, browser rules and monitoring.
-pub(crate) struct Rules {
+pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
     pub(crate) browsers: BrowserRules,
     /// Whether the metrics include histograms of call durations.
-    pub(crate) times_calls: bool,
+    pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
-    pub(crate) yields_to_defragment: bool,
+    pub(crate) not_serving_during_defrag: bool,
     /// Authorisation mode of etcd's v2 API, or `None` if that API is disabled.
     pub(crate) v2: Option<V2Auth>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
-    pub(crate) closing: Watched<bool>,
+    pub(crate) closing: WatchedValue<bool>,
 }
 
 /// The routers of one member, one for each kind of listener.
-pub(crate) struct Answers {
+pub(crate) struct ApiRouters {
     /// Router for the gRPC services. Any other HTTP/2 request is treated as a call to an unknown method.
     pub(crate) grpc: Router,
     /// Router for the monitoring endpoints: metrics and health checks.
-    pub(crate) observation: Router,
+    pub(crate) monitoring: Router,
     /// Byte counters for the connections of gRPC clients.
     pub(crate) traffic: Arc<Traffic>,
     http: Router,
     rules: Arc<BrowserRules>,
 }
 
-impl Answers {
+impl ApiRouters {
     /// Builds the routers of one member.
-    pub(crate) fn new(node: Node, credentials: Credentials, rules: Rules) -> Answers {
+    pub(crate) fn new(
+        node: Node,
+        credentials: CredentialVerifiers,
+        options: ApiOptions,
+    ) -> ApiRouters {
         let traffic = Arc::<Traffic>::default();
-        let telling = service::Telling {
-            times_calls: rules.times_calls,
+        let monitoring_options = service::MonitoringOptions {
+            record_call_durations: options.record_call_durations,
             traffic: Arc::clone(&traffic),
-            yields_to_defragment: rules.yields_to_defragment,
-            closing: rules.closing,
+            not_serving_during_defrag: options.not_serving_during_defrag,
+            closing: options.closing,
         };
-        let api = Arc::new(service::Api::new(node, credentials, telling));
+        let api = Arc::new(service::Api::new(node, credentials, monitoring_options));
         let grpc = grpc::router(Arc::clone(&api));
-        let calls = rules.gateway.then(|| grpc.clone());
-        Answers {
+        let gateway_services = options.gateway.then(|| grpc.clone());
+        ApiRouters {
             grpc,
-            http: http::router(Arc::clone(&api), calls, rules.v2),
-            observation: http::observation(api),
+            http: http::router(Arc::clone(&api), gateway_services, options.v2),
+            monitoring: http::monitoring_router(api),
             traffic,
-            rules: Arc::new(rules.browsers),
+            rules: Arc::new(options.browsers),
         }
     }
 
     /// Returns the router for plain HTTP (non-gRPC) requests. `secure` says whether the listener uses TLS.
     pub(crate) fn http(&self, secure: bool) -> Router {
-        http::guarded(self.http.clone(), Arc::clone(&self.rules), secure)
+        http::with_browser_rules(self.http.clone(), Arc::clone(&self.rules), secure)
     }
 }

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// Default lifetime of a JWT.
-const TTL: Duration = Duration::from_secs(300);
+const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
 /// Value of `--auth-token`: the kind of token that logins return.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
             .split_once('=')
             .filter(|(_, value)| !value.is_empty() && !value.contains('='))
             .ok_or_else(|| format!("'{part}' is not option=value"))?;
-        let again = match name {
+        let is_duplicate = match name {
             "pub-key" => options.public.replace(value.into()).is_some(),
             "priv-key" => options.private.replace(value.into()).is_some(),
             "sign-method" => !std::mem::replace(&mut options.method, value.into()).is_empty(),
@@ -62,7 +62,7 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
             }
             _ => return Err(format!("unknown option '{name}'")),
         };
-        if again {
+        if is_duplicate {
             return Err(format!("'{name}' is given twice"));
         }
     }
@@ -83,7 +83,7 @@ impl JwtOptions {
         };
         let private = self.private.as_deref().map(read).transpose()?;
         let public = self.public.as_deref().map(read).transpose()?;
-        let ttl = self.ttl.unwrap_or(TTL);
+        let ttl = self.ttl.unwrap_or(DEFAULT_JWT_TTL);
         Jwt::new(&self.method, private.as_deref(), public.as_deref(), ttl)
             .map_err(|error: JwtError| error.to_string())
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_read_as_etcd_writes_them() {
+    fn auth_token_options_parse_in_etcd_syntax() {
         let all = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1h30m";
         let expected = JwtOptions {
             public: Some("a.pub".into()),
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_auth_token_option_is_named_in_the_error() {
         for (text, expected) in [
             ("", "must be 'simple' or"),
             ("simple,ttl=3s", "must be 'simple' or"),

@@ -56,8 +56,8 @@ impl ClusterArgs {
     /// # Errors
     /// Returns an [`ArgsError`] if the name is empty or contains a forbidden character.
     pub(super) fn name(&self) -> Result<&str, ArgsError> {
-        let misplaced = |c: char| c.is_control() || "/\\,=".contains(c);
-        if self.name.is_empty() || self.name.contains(misplaced) {
+        let is_forbidden = |c: char| c.is_control() || "/\\,=".contains(c);
+        if self.name.is_empty() || self.name.contains(is_forbidden) {
             // The name is used in a path, in `--initial-cluster` and in log lines.
             let reason = "must not be empty, and no '/', '\\', ',', '=' or control character may stand in it";
             return Err(ArgsError::new("name", self.name.escape_default(), reason));

@@ -25,12 +25,12 @@ pub(super) struct CompactionArgs {
 
     /// Whether --auto-compaction-retention is a time or a number of revisions.
     #[arg(long, env = "ETCD_AUTO_COMPACTION_MODE", default_value = "periodic")]
-    auto_compaction_mode: Mode,
+    auto_compaction_mode: CompactionMode,
 }
 
 /// Value of `--auto-compaction-mode`: whether history is retained by time or by number of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Mode {
+enum CompactionMode {
     /// Keep the history of a period of time.
     Periodic,
     /// Keep a number of revisions.
@@ -45,14 +45,14 @@ impl CompactionArgs {
     pub(super) fn retention(&self) -> Result<Retention, ArgsError> {
         let text = self.auto_compaction_retention.as_str();
         let retention = match self.auto_compaction_mode {
-            Mode::Periodic => time(text),
-            Mode::Revision => revisions(text),
+            CompactionMode::Periodic => parse_time_retention(text),
+            CompactionMode::Revision => parse_revision_retention(text),
         };
         retention.map_err(|reason| ArgsError::new("auto-compaction-retention", text, reason))
     }
 }
 
-fn time(text: &str) -> Result<Retention, String> {
+fn parse_time_retention(text: &str) -> Result<Retention, String> {
     // A number without a unit means hours.
     let is_number = text.parse::<i64>().is_ok_and(|hours| hours >= 0);
     let time = if is_number {
@@ -69,7 +69,7 @@ fn time(text: &str) -> Result<Retention, String> {
     Ok(Retention::Time(time))
 }
 
-fn revisions(text: &str) -> Result<Retention, String> {
+fn parse_revision_retention(text: &str) -> Result<Retention, String> {
     match text.parse() {
         Ok(0) => Ok(Retention::Everything),
         Ok(count) if count > 0 => Ok(Retention::Revisions(count)),

@@ -22,13 +22,13 @@ const DECIMALS_MAX: usize = 13;
 /// # Errors
 /// Returns the reason if the text is not a duration or the duration is too long.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let words = || {
+    let parse_long_form = || {
         humantime::parse_duration(text)
             .map(|time| time.as_nanos())
             .ok()
     };
-    let nanos = as_go(text)
-        .or_else(words)
+    let nanos = parse_go_duration(text)
+        .or_else(parse_long_form)
         .ok_or("must be a time, as 1h30m, 1.5h or 300ms")?;
     // Like etcd, accept at most `i64::MAX` nanoseconds, which is 292 years.
     match i64::try_from(nanos) {
@@ -38,21 +38,21 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses a duration in Go's syntax into nanoseconds.
-fn as_go(text: &str) -> Option<u128> {
+fn parse_go_duration(text: &str) -> Option<u128> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
         return Some(0);
     }
     let mut nanos = None;
     while !rest.is_empty() {
-        let (part, after) = first_part(rest)?;
+        let (part, after) = parse_component(rest)?;
         (rest, nanos) = (after, Some(nanos.unwrap_or(0_u128).saturating_add(part)));
     }
     nanos
 }
 
 /// Parses the leading number and unit of a duration. Returns their value in nanoseconds and the remaining text.
-fn first_part(text: &str) -> Option<(u128, &str)> {
+fn parse_component(text: &str) -> Option<(u128, &str)> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, rest) = text.split_at(end);
     let (unit, nanos) = UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_etcd_reads_them() {
+    fn durations_parse_like_etcd() {
         for (text, millis) in [
             ("0", 0),
             ("0s", 0),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_and_overlong_durations_are_rejected() {
         let form = "must be a time, as 1h30m, 1.5h or 300ms";
         for (text, reason) in [
             ("", form),

@@ -2,8 +2,8 @@
 
 use super::cluster::ClusterArgs;
 use super::error::ArgsError;
-use super::tls::{Certificates, TlsArgs};
-use super::url::{ByScheme, HttpUrl, by_scheme, joined, one_scheme};
+use super::tls::{CertificateSource, TlsArgs};
+use super::url::{HttpUrl, ListenAddresses, joined, require_same_scheme, split_by_scheme};
 use std::net::{Ipv4Addr, SocketAddr};
 
 #[derive(clap::Args, Debug)]
@@ -38,13 +38,13 @@ pub(super) struct ListenArgs {
 }
 
 /// Validated network endpoints of a member: listen addresses, advertised URLs and certificates.
-pub(super) struct Places {
-    pub(super) clients: ByScheme,
-    pub(super) peers: ByScheme,
+pub(super) struct MemberEndpoints {
+    pub(super) clients: ListenAddresses,
+    pub(super) peers: ListenAddresses,
     /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
-    pub(super) tls: [Option<Certificates>; 2],
+    pub(super) tls: [Option<CertificateSource>; 2],
     /// Whether this member connects to its peers over TLS.
-    pub(super) reaches_secured: bool,
+    pub(super) peers_use_tls: bool,
     /// Client URLs that this member advertises to clients and peers.
     pub(super) advertised: Vec<String>,
 }
@@ -54,24 +54,28 @@ impl ListenArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(super) fn places(&self, cluster: &ClusterArgs, tls: &TlsArgs) -> Result<Places, ArgsError> {
+    pub(super) fn endpoints(
+        &self,
+        cluster: &ClusterArgs,
+        tls: &TlsArgs,
+    ) -> Result<MemberEndpoints, ArgsError> {
         let clients = self.listen_client_urls.as_deref().unwrap_or_default();
         let advertised = self.advertise_client_urls.as_deref().unwrap_or_default();
-        let secured = clients.iter().any(|url| url.secure);
-        let tls_clients = tls.clients(secured, &[clients, advertised].concat())?;
-        let reached: Vec<HttpUrl> = cluster.peer_urls().cloned().collect();
-        let reaches_secured = one_scheme("initial-advertise-peer-urls", &reached)?;
+        let clients_use_tls = clients.iter().any(|url| url.secure);
+        let tls_clients = tls.clients(clients_use_tls, &[clients, advertised].concat())?;
+        let peer_urls: Vec<HttpUrl> = cluster.peer_urls().cloned().collect();
+        let peers_use_tls = require_same_scheme("initial-advertise-peer-urls", &peer_urls)?;
         let peers = &self.listen_peer_urls;
-        if peers.iter().all(|url| url.secure != reaches_secured) {
+        if peers.iter().all(|url| url.secure != peers_use_tls) {
             let reason = "no URL here has the scheme of --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
         let tls_peers = tls.peers(peers.iter().any(|url| url.secure), peers)?;
-        Ok(Places {
+        Ok(MemberEndpoints {
             clients: self.clients()?,
-            peers: by_scheme("listen-peer-urls", peers)?,
+            peers: split_by_scheme("listen-peer-urls", peers)?,
             tls: [tls_clients, tls_peers],
-            reaches_secured,
+            peers_use_tls,
             advertised: match &self.advertise_client_urls {
                 Some(urls) => urls.iter().map(HttpUrl::to_string).collect(),
                 None => vec!["http://localhost:2379".to_owned()],
@@ -79,7 +83,7 @@ impl ListenArgs {
         })
     }
 
-    fn clients(&self) -> Result<ByScheme, ArgsError> {
+    fn clients(&self) -> Result<ListenAddresses, ArgsError> {
         let Some(urls) = &self.listen_client_urls else {
             let default = SocketAddr::from((Ipv4Addr::LOCALHOST, 2379));
             return Ok((vec![default], Vec::new()));
@@ -89,6 +93,6 @@ impl ListenArgs {
             let reason = "--advertise-client-urls is required when this is given";
             return Err(ArgsError::new("listen-client-urls", joined(urls), reason));
         }
-        by_scheme("listen-client-urls", urls)
+        split_by_scheme("listen-client-urls", urls)
     }
 }

@@ -99,7 +99,7 @@ struct PackageLevel {
 
 /// Validated logging settings: levels, outputs and format.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Log {
+pub(crate) struct LogSettings {
     /// Minimum severity of the messages that are logged.
     pub(crate) level: LogLevel,
     /// Log levels for individual modules, by module path prefix. The longest matching prefix applies.
@@ -110,11 +110,11 @@ pub(crate) struct Log {
 }
 
 /// Log target prefix that matches all of this server's own messages.
-pub(crate) const SERVER: &str = "gatehouse";
+pub(crate) const SERVER_TARGET: &str = "gatehouse";
 
 /// Maps etcd's package names to the modules with the same role.
 const PACKAGES: [(&str, &str); 11] = [
-    ("*", SERVER),
+    ("*", SERVER_TARGET),
     ("etcdmain", "gatehouse::program"),
     ("embed", "gatehouse::server"),
     ("etcdserver", "gatehouse::node"),
@@ -129,7 +129,7 @@ const PACKAGES: [(&str, &str); 11] = [
 
 impl LogArgs {
     /// Returns the logging settings that the flags select.
-    pub(super) fn log(&self) -> Log {
+    pub(super) fn log(&self) -> LogSettings {
         let mut outputs = self.log_outputs.clone();
         outputs.sort_unstable();
         outputs.dedup();
@@ -138,14 +138,14 @@ impl LogArgs {
             Logger::Zap => LogFormat::Json,
             Logger::Capnslog => LogFormat::Console,
         };
-        Log {
+        LogSettings {
             level: if self.debug {
                 LogLevel::Debug
             } else {
                 self.log_level
             },
             targets: levels
-                .filter_map(|it| Some((it.target?, it.level)))
+                .filter_map(|package| Some((package.target?, package.level)))
                 .collect(),
             outputs,
             format: self.log_format.unwrap_or(by_logger),
@@ -184,19 +184,19 @@ mod tests {
     use clap::Parser as _;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct TestCommandLine {
         #[command(flatten)]
         log: LogArgs,
     }
 
-    fn log(line: &str) -> Result<Log, String> {
+    fn log(line: &str) -> Result<LogSettings, String> {
         let words = std::iter::once("gatehouse").chain(line.split_whitespace());
-        let line = Line::try_parse_from(words).map_err(|error| error.to_string())?;
+        let line = TestCommandLine::try_parse_from(words).map_err(|error| error.to_string())?;
         Ok(line.log.log())
     }
 
     #[test]
-    fn levels_are_etcds_of_any_release() {
+    fn log_level_flags_of_all_etcd_releases_are_accepted() {
         for (line, level) in [
             ("", LogLevel::Info),
             ("--log-level=warn", LogLevel::Warn),
@@ -209,7 +209,7 @@ mod tests {
         }
         let by_part = log("--log-package-levels=*=WARNING,auth=DEBUG,pkg/flags=TRACE");
         let expected = [
-            (SERVER, LogLevel::Warn),
+            (SERVER_TARGET, LogLevel::Warn),
             ("gatehouse::credential", LogLevel::Debug),
         ];
         assert_eq!(by_part.unwrap().targets, expected);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn each_output_is_written_once() {
+    fn duplicate_log_outputs_are_merged() {
         let file = |path: &str| LogOutput::File(path.into());
         for (line, outputs) in [
             ("", vec![LogOutput::Stderr]),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_form_of_lines_follows_etcds_library() {
+    fn log_format_defaults_to_that_of_the_logger_flag() {
         for (line, format) in [
             ("", LogFormat::Console),
             ("--logger=zap", LogFormat::Json),

@@ -1,7 +1,7 @@
 //! Command-line parsing, with etcd's flag names, `ETCD_*` variables and defaults.
 //!
-//! [`given`] merges flags, variables and the configuration file into one list, [`table`] defines how each of etcd's
-//! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`Settings`] once, here. No
+//! [`input`] merges flags, variables and the configuration file into one list, [`table`] defines how each of etcd's
+//! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`ServerSettings`] once, here. No
 //! other module of the server reads arguments or the environment.
 
 mod auth_token;
@@ -9,10 +9,10 @@ mod clients;
 mod cluster;
 pub(crate) mod commands;
 mod compaction;
-mod comparisons;
+mod corruption_check;
 mod duration;
 mod error;
-pub(crate) mod given;
+pub(crate) mod input;
 mod listen;
 pub(crate) mod log;
 pub(crate) mod table;
@@ -25,24 +25,24 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
 use clients::ClientArgs;
 use clients::http::HttpArgs;
-use clients::observation::ObservationArgs;
+use clients::monitoring::MonitoringArgs;
 use cluster::ClusterArgs;
-use commands::Command;
+use commands::ProgramCommand;
 use compaction::CompactionArgs;
-use comparisons::ComparisonArgs;
+use corruption_check::CorruptionCheckArgs;
 use duration::duration;
 use error::ArgsError;
 use gatehouse::config::{
-    Config, Extras, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
+    Config, ExtraConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
     TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
 };
 use gatehouse::platform::TlsRules;
-use gatehouse::state::{NotAVersion, Version};
+use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
-use log::{Log, LogArgs};
+use log::{LogArgs, LogSettings};
 use std::path::PathBuf;
 use std::time::Duration;
-pub(crate) use tls::Certificates;
+pub(crate) use tls::CertificateSource;
 
 /// Maximum `--election-timeout`, in milliseconds. The limit is etcd's.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
@@ -64,7 +64,7 @@ const PROGRESS_MIN: Duration = Duration::from_millis(100);
 const PROGRESS_MAX: Duration = Duration::from_hours(24);
 
 /// Default of `--quota-backend-bytes`, as in etcd.
-const QUOTA_BYTES: u64 = 2 << 30;
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// An etcd-v3-compatible key-value server with authentication.
 #[derive(Debug, Parser)]
@@ -73,15 +73,15 @@ const QUOTA_BYTES: u64 = 2 << 30;
     version,
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
-    after_long_help = table::others()
+    after_long_help = table::other_flags_help()
 )]
 pub(crate) struct Args {
     /// Subcommand to run instead of the server.
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<ProgramCommand>,
 
     #[command(flatten)]
-    read_before: ReadBefore,
+    read_before: PreprocessedArgs,
 
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -159,7 +159,7 @@ pub(crate) struct Args {
     http: HttpArgs,
 
     #[command(flatten)]
-    comparisons: ComparisonArgs,
+    comparisons: CorruptionCheckArgs,
 
     #[command(flatten)]
     tls: tls::TlsArgs,
@@ -176,11 +176,11 @@ pub(crate) struct Args {
 
     /// Act as this earlier version, such as 0.1, so that the cluster version does not rise and members of that version can
     /// join.
-    #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = emulated)]
+    #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = parse_emulated_version)]
     emulated_version: Option<Version>,
 
     #[command(flatten)]
-    observation: ObservationArgs,
+    observation: MonitoringArgs,
 
     #[command(flatten)]
     log: LogArgs,
@@ -189,7 +189,7 @@ pub(crate) struct Args {
 /// Flags that are handled before the other flags are parsed. They are declared here so that clap accepts and documents
 /// them.
 #[derive(clap::Args, Debug)]
-struct ReadBefore {
+struct PreprocessedArgs {
     /// Configuration file in etcd's format (YAML); replaces all flags and variables.
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]
     config_file: Option<PathBuf>,
@@ -219,26 +219,26 @@ enum WatchAuth {
 
 /// Validated settings of the server, built from the flags.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Settings {
+pub(crate) struct ServerSettings {
     /// Configuration of the member.
     pub(crate) config: Config,
-    pub(crate) extras: Extras,
+    pub(crate) extras: ExtraConfig,
     /// Kind of token that logins return.
     pub(crate) auth_token: AuthToken,
     /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
-    pub(crate) tls: [Option<Certificates>; 2],
+    pub(crate) tls: [Option<CertificateSource>; 2],
     /// Certificate revocation lists for client and for peer connections, in that order.
-    pub(crate) revoked: [Option<PathBuf>; 2],
+    pub(crate) crl_files: [Option<PathBuf>; 2],
     /// Whether this member connects to its peers over TLS.
-    pub(crate) reaches_secured: bool,
+    pub(crate) peers_use_tls: bool,
     /// TLS versions and cipher suites for both client and peer connections.
     pub(crate) tls_rules: TlsRules,
     /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
     /// Log level, format and outputs.
-    pub(crate) log: Log,
+    pub(crate) log: LogSettings,
     /// TLS flags that were given but have no effect, because no URL uses `https://`.
-    pub(crate) unused: Vec<&'static str>,
+    pub(crate) unused_tls_flags: Vec<&'static str>,
 }
 
 impl Args {
@@ -247,7 +247,7 @@ impl Args {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self, cpus: usize) -> Result<Settings, ArgsError> {
+    pub(crate) fn settings(self, cpus: usize) -> Result<ServerSettings, ArgsError> {
         let name = self.cluster.name()?.to_owned();
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
         if election < 5 * heartbeat {
@@ -261,22 +261,22 @@ impl Args {
             return Err(ArgsError::new("auth-token-ttl", ttl, reason));
         }
         let members = self.cluster.members()?;
-        let places = self.listen.places(&self.cluster, &self.tls)?;
-        let [clients, peers] = &places.tls;
-        let unused = self.tls.unused(clients.is_some(), peers.is_some());
-        let secured = clients.is_some();
+        let endpoints = self.listen.endpoints(&self.cluster, &self.tls)?;
+        let [clients, peers] = &endpoints.tls;
+        let unused = self.tls.unused_flags(clients.is_some(), peers.is_some());
+        let clients_use_tls = clients.is_some();
         // A joining member learns both ids from the cluster.
         let (cluster_id, member_id) = match self.initial_cluster_state {
             ClusterState::New => self.cluster.ids(&members),
             ClusterState::Existing => (0, 0),
         };
-        let (listen_client, listen_client_plain) = places.clients;
-        let (listen_peer, listen_peer_plain) = places.peers;
+        let (listen_client, listen_client_plain) = endpoints.clients;
+        let (listen_peer, listen_peer_plain) = endpoints.peers;
         let config = Config {
             joins: self.joins(),
             cluster_id,
             name,
-            advertise_client: places.advertised,
+            advertise_client: endpoints.advertised,
             member_id,
             members,
             listen_client,
@@ -296,33 +296,33 @@ impl Args {
             max_request_bytes: self.max_request_bytes,
             snapshot_count: self.snapshot_count,
             quota_bytes: match self.quota_backend_bytes {
-                0 => QUOTA_BYTES,
+                0 => DEFAULT_QUOTA_BYTES,
                 bytes => u64::try_from(bytes).unwrap_or(u64::MAX),
             },
             snapshot_part_bytes: SNAPSHOT_PART_BYTES,
             comparisons: self.comparisons.comparisons(),
         };
         let mut extras = self.extras()?;
-        extras.http = self.http.rules(secured)?;
+        extras.http = self.http.rules(clients_use_tls)?;
         extras.listen_client_plain = listen_client_plain;
         extras.listen_peer_plain = listen_peer_plain;
-        Ok(Settings {
+        Ok(ServerSettings {
             config,
             extras,
             auth_token: self.auth_token,
-            tls: places.tls,
-            revoked: self.tls.revoked(),
-            reaches_secured: places.reaches_secured,
+            tls: endpoints.tls,
+            crl_files: self.tls.crl_files(),
+            peers_use_tls: endpoints.peers_use_tls,
             tls_rules: self.tls.rules()?,
             data_dir: self.cluster.data_dir(),
             log: self.log.log(),
-            unused,
+            unused_tls_flags: unused,
         })
     }
 
     /// Builds the settings that are not part of [`Config`], except for listen addresses and HTTP options.
-    fn extras(&self) -> Result<Extras, ArgsError> {
-        let mut extras = Extras::default();
+    fn extras(&self) -> Result<ExtraConfig, ArgsError> {
+        let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);
@@ -335,10 +335,10 @@ impl Args {
     }
 }
 
-fn emulated(text: &str) -> Result<Version, String> {
+fn parse_emulated_version(text: &str) -> Result<Version, String> {
     let version: Version = text
         .parse()
-        .map_err(|error: NotAVersion| error.to_string())?;
+        .map_err(|error: ParseVersionError| error.to_string())?;
     if (Version::OLDEST..=Version::CURRENT).contains(&version) {
         return Ok(version);
     }

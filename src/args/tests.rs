@@ -1,18 +1,18 @@
 //! Tests of flag parsing and validation.
 
 use super::*;
-use gatehouse::config::{Comparisons, Member, Retention};
+use gatehouse::config::{CorruptionCheckConfig, Member, Retention};
 
-fn parse(flags: &str) -> Result<Settings, String> {
+fn parse(flags: &str) -> Result<ServerSettings, String> {
     let words = flags.split_whitespace().map(Into::into);
-    let read = given::read(words, [], |_| unreachable!("no file is named"));
+    let read = input::read(words, [], |_| unreachable!("no file is named"));
     let read = read.map_err(|error| error.to_string())?;
     let settings = read.args.settings(2);
-    settings.map_err(|error| read.given.misfit(&error).to_string())
+    settings.map_err(|error| read.merged_flags.to_usage_error(&error).to_string())
 }
 
 /// Returns the first line of the error message for invalid `flags`.
-fn refusal(flags: &str) -> String {
+fn error_message(flags: &str) -> String {
     let message = parse(flags).expect_err(flags);
     message
         .lines()
@@ -23,13 +23,13 @@ fn refusal(flags: &str) -> String {
 }
 
 #[test]
-fn the_flags_are_consistent() {
+fn clap_definition_is_valid() {
     use clap::CommandFactory;
     Args::command().debug_assert();
 }
 
 #[test]
-fn without_flags_etcds_defaults_hold() {
+fn defaults_match_etcd() {
     let settings = parse("").unwrap();
     let Config {
         members,
@@ -55,7 +55,7 @@ fn without_flags_etcds_defaults_hold() {
 }
 
 #[test]
-fn members_agree_on_the_cluster_whatever_the_order() {
+fn member_order_in_initial_cluster_does_not_affect_ids() {
     let one = parse(
         "--name=a --initial-advertise-peer-urls=http://h:1 --initial-cluster a=http://h:1,b=http://h:2",
     );
@@ -70,9 +70,9 @@ fn members_agree_on_the_cluster_whatever_the_order() {
 }
 
 #[test]
-fn data_is_compared_when_either_name_of_a_flag_says_so() {
+fn corruption_check_flags_work_under_current_and_experimental_names() {
     let comparisons = |flags| {
-        let Comparisons { at_start, every } = parse(flags).unwrap().config.comparisons;
+        let CorruptionCheckConfig { at_start, every } = parse(flags).unwrap().config.comparisons;
         (at_start, every.as_secs())
     };
     for (flags, expected) in [
@@ -90,25 +90,25 @@ fn data_is_compared_when_either_name_of_a_flag_says_so() {
 }
 
 #[test]
-fn what_is_told_of_calls_and_defragmentations_is_as_asked_for() {
-    let told = |flags| {
+fn metrics_and_defrag_flags_set_monitoring_options() {
+    let monitoring = |flags| {
         let extras = parse(flags).unwrap().extras;
         (extras.times_calls, extras.yields_to_defragment)
     };
-    assert_eq!(told("--metrics=basic"), (false, false));
-    assert_eq!(told("--metrics extensive"), (true, false));
+    assert_eq!(monitoring("--metrics=basic"), (false, false));
+    assert_eq!(monitoring("--metrics extensive"), (true, false));
     assert_eq!(
-        told("--experimental-stop-grpc-service-on-defrag"),
+        monitoring("--experimental-stop-grpc-service-on-defrag"),
         (false, true)
     );
     assert_eq!(
-        told("--feature-gates=StopGRPCServiceOnDefrag=true"),
+        monitoring("--feature-gates=StopGRPCServiceOnDefrag=true"),
         (false, true)
     );
 }
 
 #[test]
-fn a_retention_is_hours_a_time_or_a_number_of_revisions() {
+fn compaction_retention_accepts_hours_durations_and_revisions() {
     let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
     for (flags, expected) in [
         ("", Retention::Everything),
@@ -135,8 +135,8 @@ fn a_retention_is_hours_a_time_or_a_number_of_revisions() {
 }
 
 #[test]
-fn a_retention_that_makes_no_sense_is_refused() {
-    let wrong = |value: &str, reason: &str| {
+fn invalid_compaction_retention_is_rejected() {
+    let expected_error = |value: &str, reason: &str| {
         format!("invalid value '{value}' for '--auto-compaction-retention': {reason}")
     };
     let count = "must be a number of revisions with --auto-compaction-mode=revision";
@@ -151,16 +151,16 @@ fn a_retention_that_makes_no_sense_is_refused() {
         ("revision", "-5", count),
     ] {
         let flags = format!("--auto-compaction-mode={mode} --auto-compaction-retention={value}");
-        assert_eq!(refusal(&flags), wrong(value, reason));
+        assert_eq!(error_message(&flags), expected_error(value, reason));
     }
-    check_refusals(&[(
+    assert_errors(&[(
         "--auto-compaction-mode=hourly",
         "invalid value 'hourly' for '--auto-compaction-mode <AUTO_COMPACTION_MODE>'",
     )]);
 }
 
 #[test]
-fn a_member_with_several_urls_is_one_member() {
+fn repeated_name_in_initial_cluster_is_one_member_with_several_urls() {
     let all = "--initial-cluster=a=http://h:2,b=http://h:3,a=http://h:1";
     let one = parse(&format!(
         "--name=a --initial-advertise-peer-urls=http://h:1,http://h:2 {all}"
@@ -176,15 +176,15 @@ fn a_member_with_several_urls_is_one_member() {
 }
 
 #[track_caller]
-fn check_refusals(rows: &[(&str, &str)]) {
+fn assert_errors(rows: &[(&str, &str)]) {
     for (flags, expected) in rows {
-        assert_eq!(refusal(flags), *expected, "{flags}");
+        assert_eq!(error_message(flags), *expected, "{flags}");
     }
 }
 
 #[test]
-fn a_refusal_names_the_flag_the_value_and_the_reason() {
-    check_refusals(&[
+fn flag_error_names_flag_value_and_reason() {
+    assert_errors(&[
         (
             "--election-timeout 400",
             "invalid value '400' for '--election-timeout': \
@@ -257,8 +257,8 @@ fn a_refusal_names_the_flag_the_value_and_the_reason() {
 }
 
 #[test]
-fn only_plain_http_urls_with_a_port_are_taken() {
-    check_refusals(&[
+fn urls_need_an_http_scheme_and_a_valid_port() {
+    assert_errors(&[
         (
             "--listen-peer-urls unix://localhost:1",
             "invalid value 'unix://localhost:1' for '--listen-peer-urls <URLS>': \
@@ -278,7 +278,7 @@ fn only_plain_http_urls_with_a_port_are_taken() {
 }
 
 #[test]
-fn addresses_are_read_as_written() {
+fn ipv6_and_wildcard_listen_addresses_are_parsed() {
     let settings = parse(
         "--listen-client-urls http://[::1]:1,http://0.0.0.0:2 --advertise-client-urls http://me.example:1/",
     );
@@ -290,11 +290,11 @@ fn addresses_are_read_as_written() {
 }
 
 #[test]
-fn a_backup_is_looked_at_or_restored_instead_of_serving() {
+fn snapshot_status_and_restore_subcommands_are_parsed() {
     use commands::backup::{SnapshotCommand, StatusFormat};
     let parse = |line: &str| Args::try_parse_from(line.split(' ')).map(|args| args.command);
     let status = parse("gatehouse snapshot status a.db -w json").unwrap();
-    let Some(Command::Snapshot {
+    let Some(ProgramCommand::Snapshot {
         command: SnapshotCommand::Status { file, write_out },
     }) = status
     else {
@@ -302,7 +302,8 @@ fn a_backup_is_looked_at_or_restored_instead_of_serving() {
     };
     assert_eq!((file, write_out), ("a.db".into(), StatusFormat::Json));
     let cluster = "--name=b --initial-advertise-peer-urls=http://h:2 --initial-cluster=a=http://h:1,b=http://h:2";
-    let Some(Command::Restore(args)) = parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
+    let Some(ProgramCommand::Restore(args)) =
+        parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
     else {
         panic!("no restore");
     };
@@ -321,30 +322,32 @@ fn a_backup_is_looked_at_or_restored_instead_of_serving() {
 }
 
 #[test]
-fn a_mirror_has_two_clusters_and_tells_no_password() {
-    use commands::mirror::{Mirror, Reached, Trust};
+fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
+    use commands::mirror::{ClientTlsFiles, ClusterConnection, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");
         match Args::try_parse_from(line.split(' ')).map(|args| args.command) {
-            Ok(Some(Command::Mirror(args))) => args.settings().map_err(|error| error.to_string()),
+            Ok(Some(ProgramCommand::Mirror(args))) => {
+                args.settings().map_err(|error| error.to_string())
+            }
             other => Err(format!("{other:?}")),
         }
     };
     let flags = "--to https://c:2 --to-cacert ca --to-cert cert --to-key key --user r:a:b --to-user alice:x --prefix /app/";
-    let told = settings(flags).unwrap();
-    assert!(!format!("{told:?}").contains("a:b"), "{told:?}");
-    let Mirror {
+    let parsed = settings(flags).unwrap();
+    assert!(!format!("{parsed:?}").contains("a:b"), "{parsed:?}");
+    let MirrorSettings {
         from,
         to,
         prefix,
-        position,
+        position_key: position,
         overwrite,
         max_txn_ops,
-    } = told;
-    let Reached {
+    } = parsed;
+    let ClusterConnection {
         members,
         login,
-        trust,
+        tls: trust,
     } = from;
     let member = |host: &str| (format!("http://{host}:1"), format!("{host}:1"));
     assert_eq!((members, trust), (vec![member("a"), member("b")], None));
@@ -354,11 +357,11 @@ fn a_mirror_has_two_clusters_and_tells_no_password() {
         ("r".into(), Some("a:b".into()))
     );
     assert_eq!(to.login.unwrap().name, "alice");
-    let trust = Trust {
+    let trust = ClientTlsFiles {
         authority: "ca".into(),
-        own: Some(("cert".into(), "key".into())),
+        client_certificate: Some(("cert".into(), "key".into())),
     };
-    assert_eq!(to.trust, Some(trust));
+    assert_eq!(to.tls, Some(trust));
     assert_eq!(
         (prefix, position),
         ("/app/".into(), "gatehouse-mirror//app/".into())
@@ -374,11 +377,11 @@ fn a_mirror_has_two_clusters_and_tells_no_password() {
         ("--to http://c:2 --position=", "a key has a name"),
         ("--to c:2", "must start with http://"),
     ] {
-        let refused = settings(flags).unwrap_err();
-        assert!(refused.contains(reason), "{refused}");
+        let message = settings(flags).unwrap_err();
+        assert!(message.contains(reason), "{message}");
     }
 }
 
-fn parse_flags(flags: &str) -> Settings {
+fn parse_flags(flags: &str) -> ServerSettings {
     parse(flags).unwrap()
 }

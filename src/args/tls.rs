@@ -7,15 +7,15 @@ use gatehouse::platform::{TlsFiles, TlsRules};
 use std::path::PathBuf;
 
 /// Maximum `--self-signed-cert-validity`, in years.
-const SELF_MADE_YEARS_MAX: i64 = 100;
+const SELF_SIGNED_YEARS_MAX: i64 = 100;
 
 /// Source of the certificate for client or peer connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Certificates {
+pub(crate) enum CertificateSource {
     /// The certificate and key are read from files.
     Files(TlsFiles),
     /// The member generates a self-signed certificate.
-    SelfMade {
+    SelfSigned {
         /// Host names and IP addresses to include in the certificate.
         hosts: Vec<String>,
         /// Validity of the certificate, in years.
@@ -84,7 +84,7 @@ pub(crate) struct TlsArgs {
 
     /// Lifetime of the certificates that the member makes itself, years; after that, the next start makes new ones.
     #[arg(long, env = "ETCD_SELF_SIGNED_CERT_VALIDITY", value_name = "YEARS", default_value_t = 1,
-          value_parser = clap::value_parser!(u32).range(1..=SELF_MADE_YEARS_MAX))]
+          value_parser = clap::value_parser!(u32).range(1..=SELF_SIGNED_YEARS_MAX))]
     self_signed_cert_validity: u32,
 
     /// Lowest version of TLS, for clients and for other members.
@@ -135,17 +135,21 @@ impl TlsArgs {
         &self,
         https: bool,
         urls: &[HttpUrl],
-    ) -> Result<Option<Certificates>, ArgsError> {
+    ) -> Result<Option<CertificateSource>, ArgsError> {
         if self.client_cert_auth && self.trusted_ca_file.is_none() && https {
             let reason = "needs --trusted-ca-file";
             return Err(ArgsError::new("client-cert-auth", true, reason));
         }
         if self.client_crl_file.is_some() && self.trusted_ca_file.is_none() && https {
             let reason = "needs --trusted-ca-file, or clients have no certificates";
-            return Err(given("client-crl-file", &self.client_crl_file, reason));
+            return Err(file_flag_error(
+                "client-crl-file",
+                &self.client_crl_file,
+                reason,
+            ));
         }
         if https && self.auto_tls && self.cert_file.is_none() {
-            return Ok(Some(self.self_made(urls, self.trusted_ca_file.clone())));
+            return Ok(Some(self.self_signed(urls, self.trusted_ca_file.clone())));
         }
         let certificate = ("cert-file", &self.cert_file);
         files(
@@ -165,7 +169,7 @@ impl TlsArgs {
         &self,
         https: bool,
         urls: &[HttpUrl],
-    ) -> Result<Option<Certificates>, ArgsError> {
+    ) -> Result<Option<CertificateSource>, ArgsError> {
         if https && self.peer_auto_tls && self.peer_cert_file.is_none() {
             if self.peer_trusted_ca_file.is_some() {
                 let reason = "certificates that members make have no authority: leave out --peer-trusted-ca-file";
@@ -174,9 +178,13 @@ impl TlsArgs {
             if self.peer_crl_file.is_some() {
                 let reason =
                     "certificates that members make have no authority that could take them back";
-                return Err(given("peer-crl-file", &self.peer_crl_file, reason));
+                return Err(file_flag_error(
+                    "peer-crl-file",
+                    &self.peer_crl_file,
+                    reason,
+                ));
             }
-            return Ok(Some(self.self_made(urls, None)));
+            return Ok(Some(self.self_signed(urls, None)));
         }
         if https && self.peer_trusted_ca_file.is_none() {
             let reason = "is needed for https:// between members";
@@ -188,7 +196,7 @@ impl TlsArgs {
     }
 
     /// Returns the certificate revocation lists for client and for peer connections, in that order.
-    pub(super) fn revoked(&self) -> [Option<PathBuf>; 2] {
+    pub(super) fn crl_files(&self) -> [Option<PathBuf>; 2] {
         [self.client_crl_file.clone(), self.peer_crl_file.clone()]
     }
 
@@ -213,7 +221,7 @@ impl TlsArgs {
     }
 
     /// Returns the TLS flags that were given but have no effect. `clients` and `peers` say whether each side uses TLS.
-    pub(super) fn unused(&self, clients: bool, peers: bool) -> Vec<&'static str> {
+    pub(super) fn unused_flags(&self, clients: bool, peers: bool) -> Vec<&'static str> {
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
             (clients, "key-file", self.key_file.is_some()),
@@ -235,12 +243,12 @@ impl TlsArgs {
         unused.map(|(_, flag, _)| flag).collect()
     }
 
-    fn self_made(&self, urls: &[HttpUrl], authority: Option<PathBuf>) -> Certificates {
+    fn self_signed(&self, urls: &[HttpUrl], authority: Option<PathBuf>) -> CertificateSource {
         let host = |url: &HttpUrl| url.host.trim_matches(['[', ']']).to_owned();
         let mut hosts: Vec<String> = urls.iter().map(host).collect();
         hosts.sort_unstable();
         hosts.dedup();
-        Certificates::SelfMade {
+        CertificateSource::SelfSigned {
             hosts,
             years: self.self_signed_cert_validity,
             authority,
@@ -249,7 +257,7 @@ impl TlsArgs {
 }
 
 /// Builds the error for a flag whose value is a file path.
-fn given(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
+fn file_flag_error(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
     let file = file.as_ref().map(|file| file.display().to_string());
     ArgsError::new(flag, file.unwrap_or_default(), reason)
 }
@@ -261,7 +269,7 @@ fn files(
     certificate: (&'static str, &Option<PathBuf>),
     key: (&'static str, &Option<PathBuf>),
     authority: &Option<PathBuf>,
-) -> Result<Option<Certificates>, ArgsError> {
+) -> Result<Option<CertificateSource>, ArgsError> {
     if !https {
         // As in etcd, certificate flags are ignored unless a URL uses `https://`.
         return Ok(None);
@@ -270,7 +278,7 @@ fn files(
         let path = path.clone();
         path.ok_or_else(|| ArgsError::new(flag, "", "is needed for https://"))
     };
-    Ok(Some(Certificates::Files(TlsFiles {
+    Ok(Some(CertificateSource::Files(TlsFiles {
         certificate: needed(certificate)?,
         key: needed(key)?,
         authority: authority.clone(),

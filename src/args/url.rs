@@ -16,12 +16,18 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
 
 /// Listen addresses in two groups. The first uses TLS if any URL is `https://`, and is plain otherwise. The second
 /// holds the plain addresses that exist alongside TLS ones.
-pub(super) type ByScheme = (Vec<SocketAddr>, Vec<SocketAddr>);
+pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
 /// Converts listen URLs to socket addresses, grouped by scheme.
-pub(super) fn by_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<ByScheme, ArgsError> {
+pub(super) fn split_by_scheme(
+    flag: &'static str,
+    urls: &[HttpUrl],
+) -> Result<ListenAddresses, ArgsError> {
     let (secure, plain): (Vec<_>, Vec<_>) = urls.iter().cloned().partition(|url| url.secure);
-    let (secure, plain) = (addresses(flag, &secure)?, addresses(flag, &plain)?);
+    let (secure, plain) = (
+        socket_addresses(flag, &secure)?,
+        socket_addresses(flag, &plain)?,
+    );
     Ok(match secure.is_empty() {
         true => (plain, secure),
         false => (secure, plain),
@@ -30,7 +36,7 @@ pub(super) fn by_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<ByScheme
 
 /// Returns whether the URLs use `https://`. Mixed schemes are an error, because members are reached either with TLS or
 /// without.
-pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
+pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
     let secure = urls.iter().filter(|url| url.secure).count();
     if secure != 0 && secure != urls.len() {
         let reason = "http:// and https:// cannot be mixed";
@@ -41,7 +47,7 @@ pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, A
 
 /// Converts listen URLs to socket addresses. As in etcd, host names are not resolved, so that a listener never depends
 /// on DNS.
-pub(super) fn addresses(
+pub(super) fn socket_addresses(
     flag: &'static str,
     urls: &[HttpUrl],
 ) -> Result<Vec<SocketAddr>, ArgsError> {

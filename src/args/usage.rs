@@ -6,16 +6,16 @@ use clap::error::ErrorKind;
 use std::fmt;
 
 /// Builds a usage error for an invalid value.
-pub(crate) fn wrong(text: impl fmt::Display) -> clap::Error {
+pub(crate) fn usage_error(text: impl fmt::Display) -> clap::Error {
     Args::command().error(ErrorKind::ValueValidation, text)
 }
 
 /// Builds a usage error for an unknown argument, with a suggestion if a similar flag exists.
-pub(super) fn unexpected(word: &str) -> clap::Error {
+pub(super) fn unexpected_argument(word: &str) -> clap::Error {
     let word = word.escape_debug().to_string();
     // Let clap parse the argument, so that it suggests similar flags.
-    let refused = Args::command().try_get_matches_from(["gatehouse", &word]);
-    match refused {
+    let parsed = Args::command().try_get_matches_from(["gatehouse", &word]);
+    match parsed {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
         _ => {
             let text = format!("unexpected argument '{word}' found");

@@ -2,12 +2,12 @@
 
 use super::database::{Bucket, Database, Page};
 use super::error::BoltError;
-use super::page::{HEAD_BYTES, Head, Kind, LeafElement, child, number_u64};
+use super::page::{HEADER_BYTES, LeafElement, PageHeader, PageKind, child, read_u64};
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
 /// Size in bytes of the header of a bucket's value, which precedes the inline page if there is one.
-const BUCKET_BYTES: usize = 16;
+const BUCKET_HEADER_BYTES: usize = 16;
 
 /// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,23 +31,23 @@ pub enum Value {
 #[derive(Debug)]
 pub struct Cursor {
     /// The bucket to iterate over, until the first call of `next` loads its root page.
-    begin: Option<Bucket>,
+    unopened: Option<Bucket>,
     /// Pages from the root to the current leaf, each with the index of its next element.
     path: Vec<(Page, usize)>,
     /// Number of pages visited so far, used to detect cycles.
     visited: u64,
     /// Key of the previous row, used to check the key order.
-    before: Option<Bytes>,
+    previous_key: Option<Bytes>,
 }
 
 impl Cursor {
     /// Creates a cursor positioned before the first row of `bucket`.
     pub fn new(bucket: Bucket) -> Cursor {
         Cursor {
-            begin: Some(bucket),
+            unopened: Some(bucket),
             path: Vec::new(),
             visited: 0,
-            before: None,
+            previous_key: None,
         }
     }
 
@@ -60,26 +60,30 @@ impl Cursor {
         &mut self,
         database: &mut Database<F>,
     ) -> Result<Option<Row>, BoltError> {
-        match self.begin.take() {
+        match self.unopened.take() {
             Some(Bucket::Tree(root)) => self.visit(database, root)?,
-            Some(Bucket::Inline(bytes)) => self.path.push((inline(bytes)?, 0)),
+            Some(Bucket::Inline(bytes)) => self.path.push((parse_inline_page(bytes)?, 0)),
             None => {}
         }
         while let Some((page, at)) = self.path.last_mut() {
-            if *at == usize::from(page.head.count) {
+            if *at == usize::from(page.header.count) {
                 self.path.pop();
                 continue;
             }
-            let (number, element) = (page.head.number, *at);
+            let (number, element) = (page.header.number, *at);
             *at += 1;
             let damaged = |what| BoltError::Damaged { page: number, what };
-            if page.head.kind == Kind::Leaf {
-                let row = row(&page.bytes, element);
+            if page.header.kind == PageKind::Leaf {
+                let row = parse_row(&page.bytes, element);
                 let row = row.ok_or(damaged("has a row that does not lie in it"))?;
-                if self.before.as_ref().is_some_and(|key| *key >= row.key) {
+                if self
+                    .previous_key
+                    .as_ref()
+                    .is_some_and(|key| *key >= row.key)
+                {
                     return Err(damaged("has keys that are not in order"));
                 }
-                self.before = Some(row.key.clone());
+                self.previous_key = Some(row.key.clone());
                 return Ok(Some(row));
             }
             let child = child(&page.bytes, element);
@@ -95,7 +99,7 @@ impl Cursor {
         number: u64,
     ) -> Result<(), BoltError> {
         let page = database.page(number)?;
-        self.visited += 1 + u64::from(page.head.overflow);
+        self.visited += 1 + u64::from(page.header.overflow);
         if self.visited > database.pages() {
             // In a valid tree each page has one parent, so the tree cannot have more pages than the file.
             let what = "is reached twice";
@@ -126,13 +130,13 @@ impl<F: Read + Seek> Database<F> {
     }
 }
 
-fn row(page: &Bytes, at: usize) -> Option<Row> {
+fn parse_row(page: &Bytes, at: usize) -> Option<Row> {
     let LeafElement { bucket, key, value } = LeafElement::parse(page, at)?;
     let (key, value) = (page.slice_ref(key), page.slice_ref(value));
     let value = if bucket {
-        let root = value.get(..BUCKET_BYTES)?;
-        Value::Bucket(match number_u64(root, 0) {
-            0 => Bucket::Inline(value.slice(BUCKET_BYTES..)),
+        let root = value.get(..BUCKET_HEADER_BYTES)?;
+        Value::Bucket(match read_u64(root, 0) {
+            0 => Bucket::Inline(value.slice(BUCKET_HEADER_BYTES..)),
             root => Bucket::Tree(root),
         })
     } else {
@@ -141,11 +145,16 @@ fn row(page: &Bytes, at: usize) -> Option<Row> {
     Some(Row { key, value })
 }
 
-fn inline(bytes: Bytes) -> Result<Page, BoltError> {
-    let head = bytes.first_chunk::<HEAD_BYTES>().and_then(Head::parse);
+fn parse_inline_page(bytes: Bytes) -> Result<Page, BoltError> {
+    let head = bytes
+        .first_chunk::<HEADER_BYTES>()
+        .and_then(PageHeader::parse);
     // An inline page has no page number and cannot have children.
-    let head = head.filter(|head| head.kind == Kind::Leaf && head.number == 0);
+    let head = head.filter(|head| head.kind == PageKind::Leaf && head.number == 0);
     let what = "is said to lie in a row, and does not";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
-    Ok(Page { head, bytes })
+    Ok(Page {
+        header: head,
+        bytes,
+    })
 }

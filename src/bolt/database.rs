@@ -1,8 +1,8 @@
 //! Page-level read access to a bbolt file.
 
 use super::error::BoltError;
-use super::meta::{META_BYTES, Meta, PAGE_SIZES};
-use super::page::{HEAD_BYTES, Head, Kind};
+use super::meta::{META_BYTES, MetaPage, PAGE_SIZES};
+use super::page::{HEADER_BYTES, PageHeader, PageKind};
 use bytes::Bytes;
 use std::io::{Read, Seek, SeekFrom};
 
@@ -14,7 +14,7 @@ const PAGE_BYTES_MAX: u64 = 1 << 30;
 #[derive(Debug)]
 pub struct Database<F> {
     file: F,
-    meta: Meta,
+    meta: MetaPage,
 }
 
 /// Location of the rows of a bbolt bucket.
@@ -29,7 +29,7 @@ pub enum Bucket {
 /// A branch or leaf page.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
-    pub(super) head: Head,
+    pub(super) header: PageHeader,
     /// The raw page, including its header.
     pub(super) bytes: Bytes,
 }
@@ -43,10 +43,10 @@ impl<F: Read + Seek> Database<F> {
     pub fn open(mut file: F, length: u64) -> Result<Database<F>, BoltError> {
         let first = meta_at(&mut file, length, 0)?;
         // The offset of the second meta page is the page size. If the first meta page is invalid, try every size.
-        let places = PAGE_SIZES.into_iter();
-        let places = places.filter(|size| first.is_none_or(|first| first.page_size == *size));
+        let offsets = PAGE_SIZES.into_iter();
+        let offsets = offsets.filter(|size| first.is_none_or(|first| first.page_size == *size));
         let mut second = None;
-        for size in places {
+        for size in offsets {
             let found = meta_at(&mut file, length, size)?;
             second = second.or(found.filter(|meta| meta.page_size == size));
         }
@@ -87,8 +87,10 @@ impl<F: Read + Seek> Database<F> {
         let size = usize::try_from(self.meta.page_size).expect("one of a few sizes");
         let mut bytes = vec![0; size];
         self.file.read_exact(&mut bytes)?;
-        let head = bytes.first_chunk::<HEAD_BYTES>().and_then(Head::parse);
-        let parsed = head.filter(|head| head.kind != Kind::Meta);
+        let head = bytes
+            .first_chunk::<HEADER_BYTES>()
+            .and_then(PageHeader::parse);
+        let parsed = head.filter(|head| head.kind != PageKind::Meta);
         let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
         if parsed.number != number {
             return Err(damaged("has the number of another one"));
@@ -103,23 +105,23 @@ impl<F: Read + Seek> Database<F> {
             self.file.read_exact(&mut bytes[size..])?;
         }
         Ok(Page {
-            head: parsed,
+            header: parsed,
             bytes: bytes.into(),
         })
     }
 }
 
-/// Reads the meta page at offset `place`. Returns `None` if there is no valid one.
+/// Reads the meta page at offset `offset`. Returns `None` if there is no valid one.
 fn meta_at(
     file: &mut (impl Read + Seek),
     length: u64,
-    place: u64,
-) -> Result<Option<Meta>, BoltError> {
-    if place + META_BYTES as u64 > length {
+    offset: u64,
+) -> Result<Option<MetaPage>, BoltError> {
+    if offset + META_BYTES as u64 > length {
         return Ok(None);
     }
-    file.seek(SeekFrom::Start(place))?;
+    file.seek(SeekFrom::Start(offset))?;
     let mut bytes = [0; META_BYTES];
     file.read_exact(&mut bytes)?;
-    Ok(Meta::parse(&bytes))
+    Ok(MetaPage::parse(&bytes))
 }

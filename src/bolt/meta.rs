@@ -1,10 +1,10 @@
 //! The two meta pages at the start of a bbolt file. Commits write them alternately, so one stays valid if a write is
 //! torn.
 
-use super::page::{HEAD_BYTES, Head, Kind, number_u32, number_u64};
+use super::page::{HEADER_BYTES, PageHeader, PageKind, read_u32, read_u64};
 
 /// Number of bytes in use at the start of a meta page.
-pub(super) const META_BYTES: usize = HEAD_BYTES + 64;
+pub(super) const META_BYTES: usize = HEADER_BYTES + 64;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
@@ -25,7 +25,7 @@ pub(super) const PAGE_SIZES: [u64; 15] = {
 
 /// The decoded fields of a bbolt meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Meta {
+pub(super) struct MetaPage {
     /// Page size in bytes.
     pub(super) page_size: u64,
     /// Root page of the tree of buckets.
@@ -36,27 +36,27 @@ pub(super) struct Meta {
     pub(super) commit: u64,
 }
 
-impl Meta {
+impl MetaPage {
     /// Parses the start of a page. Returns `None` if it is not a valid meta page.
-    pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<Meta> {
-        let fields = &bytes[HEAD_BYTES..];
-        let known = number_u32(fields, 0) == MAGIC
-            && number_u32(fields, 4) == VERSION
-            && number_u64(fields, 56) == checksum(&fields[..56]);
-        let meta = Meta {
-            page_size: number_u32(fields, 8).into(),
-            root: number_u64(fields, 16),
-            pages: number_u64(fields, 40),
-            commit: number_u64(fields, 48),
+    pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<MetaPage> {
+        let fields = &bytes[HEADER_BYTES..];
+        let is_valid = read_u32(fields, 0) == MAGIC
+            && read_u32(fields, 4) == VERSION
+            && read_u64(fields, 56) == checksum(&fields[..56]);
+        let meta = MetaPage {
+            page_size: read_u32(fields, 8).into(),
+            root: read_u64(fields, 16),
+            pages: read_u64(fields, 40),
+            commit: read_u64(fields, 48),
         };
-        (known && PAGE_SIZES.contains(&meta.page_size)).then_some(meta)
+        (is_valid && PAGE_SIZES.contains(&meta.page_size)).then_some(meta)
     }
 
     /// Encodes this meta page as a full page with the given page number.
-    pub(super) fn page(&self, number: u64) -> Vec<u8> {
-        let head = Head {
+    pub(super) fn encode(&self, number: u64) -> Vec<u8> {
+        let head = PageHeader {
             number,
-            kind: Kind::Meta,
+            kind: PageKind::Meta,
             count: 0,
             overflow: 0,
         };
@@ -70,7 +70,7 @@ impl Meta {
         for number in [self.root, 0, NO_FREELIST, self.pages, self.commit] {
             page.extend(number.to_le_bytes());
         }
-        page.extend(checksum(&page[HEAD_BYTES..]).to_le_bytes());
+        page.extend(checksum(&page[HEADER_BYTES..]).to_le_bytes());
         page.resize(size as usize, 0);
         page
     }

@@ -23,4 +23,6 @@ mod tests;
 pub use cursor::{Cursor, Row, Value};
 pub use database::{Bucket, Database};
 pub use error::BoltError;
-pub use tree::{Pages, Tree};
+pub use tree::{PageWriter, TreeBuilder};
+
+pub use crate::deprecated::bolt::*;

@@ -1,14 +1,14 @@
 //! Page headers, and the elements of branch and leaf pages.
 
 /// Size in bytes of the header that every page starts with.
-pub(super) const HEAD_BYTES: usize = 16;
+pub(super) const HEADER_BYTES: usize = 16;
 
 /// Size in bytes of an element, excluding its key and value.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The type of a bbolt page, as stored in the flags of its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum PageKind {
     Branch = 0x01,
     Leaf = 0x02,
     Meta = 0x04,
@@ -16,31 +16,31 @@ pub(super) enum Kind {
 
 /// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct PageHeader {
     /// The page's own number.
     pub(super) number: u64,
-    pub(super) kind: Kind,
+    pub(super) kind: PageKind,
     /// Number of elements in the page.
     pub(super) count: u16,
     /// Number of overflow pages that follow this page.
     pub(super) overflow: u32,
 }
 
-impl Head {
+impl PageHeader {
     /// Parses a header. Returns `None` unless it belongs to a branch, leaf or meta page.
-    pub(super) fn parse(bytes: &[u8; HEAD_BYTES]) -> Option<Head> {
+    pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<PageHeader> {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
-        let mut kinds = [Kind::Branch, Kind::Leaf, Kind::Meta].into_iter();
-        Some(Head {
-            number: number_u64(bytes, 0),
+        let mut kinds = [PageKind::Branch, PageKind::Leaf, PageKind::Meta].into_iter();
+        Some(PageHeader {
+            number: read_u64(bytes, 0),
             kind: kinds.find(|kind| *kind as u16 == flags)?,
             count: u16::from_le_bytes([bytes[10], bytes[11]]),
-            overflow: number_u32(bytes, 12),
+            overflow: read_u32(bytes, 12),
         })
     }
 
-    pub(super) fn bytes(&self) -> [u8; HEAD_BYTES] {
-        let mut bytes = [0; HEAD_BYTES];
+    pub(super) fn bytes(&self) -> [u8; HEADER_BYTES] {
+        let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&self.number.to_le_bytes());
         bytes[8..10].copy_from_slice(&(self.kind as u16).to_le_bytes());
         bytes[10..12].copy_from_slice(&self.count.to_le_bytes());
@@ -61,11 +61,11 @@ pub(super) struct LeafElement<'a> {
 impl LeafElement<'_> {
     /// Parses element `at` of a leaf page. Returns `None` if the element is out of bounds or has unknown flags.
     pub(super) fn parse(page: &[u8], at: usize) -> Option<LeafElement<'_>> {
-        let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
+        let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
         let element = from.first_chunk::<ELEMENT_BYTES>()?;
-        let [flags, place, key, value] = [0, 4, 8, 12].map(|at| number_u32(element, at) as usize);
+        let [flags, offset, key, value] = [0, 4, 8, 12].map(|at| read_u32(element, at) as usize);
         // The offset is relative to the element itself.
-        let (key, rest) = from.get(place..)?.split_at_checked(key)?;
+        let (key, rest) = from.get(offset..)?.split_at_checked(key)?;
         Some(LeafElement {
             bucket: match flags {
                 0 => false,
@@ -80,18 +80,18 @@ impl LeafElement<'_> {
 
 /// Returns the child page number in element `at` of a branch page, or `None` if the element is out of bounds.
 pub(super) fn child(page: &[u8], at: usize) -> Option<u64> {
-    let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
-    Some(number_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))
+    let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
+    Some(read_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))
 }
 
 /// Reads the little-endian `u32` at offset `at`, which must be within `bytes`.
-pub(super) fn number_u32(bytes: &[u8], at: usize) -> u32 {
+pub(super) fn read_u32(bytes: &[u8], at: usize) -> u32 {
     let bytes = bytes[at..].first_chunk();
     u32::from_le_bytes(*bytes.expect("the caller knows that it is there"))
 }
 
 /// Reads the little-endian `u64` at offset `at`, which must be within `bytes`.
-pub(super) fn number_u64(bytes: &[u8], at: usize) -> u64 {
+pub(super) fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes[at..].first_chunk();
     u64::from_le_bytes(*bytes.expect("the caller knows that it is there"))
 }

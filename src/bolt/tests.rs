@@ -8,11 +8,11 @@ use std::io::Cursor as Source;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn written(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
-    let mut pages = Pages::new(page_size);
-    let mut names = Tree::default();
+fn write_file(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
+    let mut pages = PageWriter::new(page_size);
+    let mut names = TreeBuilder::default();
     for (name, rows) in buckets {
-        let mut tree = Tree::default();
+        let mut tree = TreeBuilder::default();
         for (key, value) in rows {
             tree.row(key, value, &mut pages);
         }
@@ -20,7 +20,7 @@ fn written(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
         names.bucket(name, root, &mut pages);
     }
     let root = names.finish(&mut pages);
-    let mut file = Pages::first_two(page_size, root, pages.count());
+    let mut file = PageWriter::first_two(page_size, root, pages.count());
     file.extend(pages.take());
     file
 }
@@ -59,9 +59,9 @@ fn sample() -> BTreeMap<Vec<u8>, Rows> {
 }
 
 /// Encodes `rows` as an inline page, the way bbolt stores a small bucket.
-fn inline(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
-    let mut pages = Pages::new(1024);
-    let mut tree = Tree::default();
+fn inline_page(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
+    let mut pages = PageWriter::new(1024);
+    let mut tree = TreeBuilder::default();
     for (key, value) in rows {
         tree.row(key, value, &mut pages);
     }
@@ -80,18 +80,18 @@ fn buckets() -> impl Strategy<Value = BTreeMap<Vec<u8>, Rows>> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_what_is_read(buckets in buckets(), size in 0..4) {
-        let file = written(&buckets, 1024_u64 << size);
+    fn written_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
+        let file = write_file(&buckets, 1024_u64 << size);
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 
     /// The result may be `Ok` or `Err`, but the reader must neither panic nor hang.
     #[test]
-    fn damage_does_no_harm(
+    fn corrupt_file_never_panics_or_hangs_the_reader(
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in proptest::option::weighted(0.2, any::<prop::sample::Index>()),
     ) {
-        let mut file = written(&sample(), 1024);
+        let mut file = write_file(&sample(), 1024);
         for (place, byte) in changes {
             // Corrupt the page headers and elements, because they hold the offsets and page numbers.
             let page = place.index(file.len() / 1024) * 1024;
@@ -105,9 +105,9 @@ proptest! {
 }
 
 #[test]
-fn the_newer_of_two_whole_meta_pages_counts() {
+fn newer_valid_meta_page_is_used() {
     let sample = sample();
-    let whole = written(&sample, 1024);
+    let whole = write_file(&sample, 1024);
     for torn in [0, 1024] {
         let mut file = whole.clone();
         file[torn + 40] ^= 1;
@@ -119,12 +119,12 @@ fn the_newer_of_two_whole_meta_pages_counts() {
     assert!(matches!(read(&neither), Err(BoltError::Foreign)));
     // Make the second meta page the newer one, with a different root.
     let pages = whole.len() as u64 / 1024;
-    let empty = written(&BTreeMap::new(), 1024);
+    let empty = write_file(&BTreeMap::new(), 1024);
     let mut both = whole;
     both.extend(&empty[2048..]);
     let number = both.len() - 1024;
     both[number..number + 8].copy_from_slice(&pages.to_le_bytes());
-    let newer = Pages::first_two(1024, pages, pages + 1);
+    let newer = PageWriter::first_two(1024, pages, pages + 1);
     assert_eq!(read(&both).unwrap(), sample);
     both[1024..2048].copy_from_slice(&newer[..1024]);
     both[..1024].copy_from_slice(&newer[1024..]);
@@ -132,22 +132,22 @@ fn the_newer_of_two_whole_meta_pages_counts() {
 }
 
 #[test]
-fn what_is_no_database_is_refused_with_the_reason() {
-    let file = written(&sample(), 1024);
-    let refusal = |file: &[u8]| read(file).unwrap_err().to_string();
+fn foreign_or_truncated_file_is_rejected_with_reason() {
+    let file = write_file(&sample(), 1024);
+    let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {
-        assert_eq!(refusal(other), "it is no database of bbolt");
+        assert_eq!(error_text(other), "it is no database of bbolt");
     }
     let (found, expected) = (file.len() - 1, file.len());
     assert_eq!(
-        refusal(&file[..found]),
+        error_text(&file[..found]),
         format!("it is cut short: it has {found} bytes of {expected}")
     );
 }
 
 /// The files are the output of `etcdctl snapshot save` for two small clusters, including the trailing checksum.
 #[test]
-fn what_etcd_has_written_is_read() {
+fn snapshots_written_by_etcd_are_readable() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");
     for (version, buckets, rows) in [("3.4", 10, 20), ("3.6", 10, 23)] {
         let file = std::fs::read(format!("{directory}/{version}.db")).unwrap();
@@ -156,13 +156,13 @@ fn what_etcd_has_written_is_read() {
         assert_eq!(found.values().map(Rows::len).sum::<usize>(), rows);
         let users: Vec<_> = found[&b"authUsers"[..]].keys().collect();
         assert_eq!(users, [&b"alice"[..], b"cert", b"root"]);
-        assert_eq!(read(&written(&found, 4096)).unwrap(), found);
+        assert_eq!(read(&write_file(&found, 4096)).unwrap(), found);
     }
 }
 
 #[test]
-fn a_tree_that_leads_back_to_itself_is_refused() {
-    let mut file = written(&sample(), 1024);
+fn cyclic_tree_is_rejected() {
+    let mut file = write_file(&sample(), 1024);
     let pages = file.len() / 1024;
     let is_branch = |page: &usize| file[page * 1024 + 8] == 1;
     let branch = (2..pages).rfind(is_branch).expect("there are many rows");
@@ -171,18 +171,18 @@ fn a_tree_that_leads_back_to_itself_is_refused() {
         let child = branch * 1024 + 16 + element * 16 + 8;
         file[child..child + 8].copy_from_slice(&(branch as u64).to_le_bytes());
     }
-    let refusal = read(&file).unwrap_err().to_string();
+    let error_text = read(&file).unwrap_err().to_string();
     assert_eq!(
-        refusal,
+        error_text,
         format!("it is damaged: page {branch} is reached twice")
     );
 }
 
 #[test]
-fn a_small_bucket_lies_in_its_own_value() {
-    let page = inline(&[(b"a", b"1"), (b"b", b"2")]);
+fn inline_bucket_is_readable_unless_truncated() {
+    let page = inline_page(&[(b"a", b"1"), (b"b", b"2")]);
     let bucket = Bucket::Inline(page.clone().into());
-    let file = written(&BTreeMap::new(), 1024);
+    let file = write_file(&BTreeMap::new(), 1024);
     let mut database = Database::open(Source::new(&file), file.len() as u64).unwrap();
     let mut cursor = Cursor::new(bucket);
     let mut keys = Vec::new();

@@ -4,23 +4,23 @@
 //! The two meta pages come first but hold the page count and the root page. The caller therefore makes two passes over
 //! the rows, the first one only to count.
 
-use super::meta::Meta;
-use super::page::{ELEMENT_BYTES, HEAD_BYTES, Head, Kind};
+use super::meta::MetaPage;
+use super::page::{ELEMENT_BYTES, HEADER_BYTES, PageHeader, PageKind};
 
 /// Output buffer for the finished pages of a bbolt file. It assigns their page numbers.
 #[derive(Debug)]
-pub struct Pages {
+pub struct PageWriter {
     page_size: u64,
     /// Number of the next page.
     next: u64,
     bytes: Vec<u8>,
 }
 
-impl Pages {
+impl PageWriter {
     /// Creates a writer that starts at page 2, after the meta pages. `page_size` is in bytes and must be a power of two
     /// of at least 1,024.
-    pub fn new(page_size: u64) -> Pages {
-        Pages {
+    pub fn new(page_size: u64) -> PageWriter {
+        PageWriter {
             page_size,
             next: 2,
             bytes: Vec::new(),
@@ -39,20 +39,20 @@ impl Pages {
 
     /// Encodes the two meta pages of a file that has `count` pages and whose tree of buckets has the root page `root`.
     pub fn first_two(page_size: u64, root: u64, count: u64) -> Vec<u8> {
-        let meta = |commit| Meta {
+        let meta = |commit| MetaPage {
             page_size,
             root,
             pages: count,
             commit,
         };
-        [meta(1).page(0), meta(0).page(1)].concat()
+        [meta(1).encode(0), meta(0).encode(1)].concat()
     }
 
     /// Encodes `node` as the next page and empties it. Returns the page number.
-    fn push(&mut self, node: &mut Node) -> u64 {
+    fn push(&mut self, node: &mut PageBuilder) -> u64 {
         let (number, begin) = (self.next, self.bytes.len());
         let pages = (node.length() as u64).div_ceil(self.page_size);
-        let head = Head {
+        let head = PageHeader {
             number,
             kind: node.kind,
             count: u16::try_from(node.elements.len()).expect("a page has no room for more"),
@@ -73,43 +73,43 @@ impl Pages {
     }
 }
 
-/// Builds the B+tree of one bucket, or the tree of all buckets, and emits its pages to [`Pages`].
+/// Builds the B+tree of one bucket, or the tree of all buckets, and emits its pages to [`PageWriter`].
 #[derive(Debug)]
-pub struct Tree {
+pub struct TreeBuilder {
     /// The page that is being filled at each level, starting with the leaf level.
-    levels: Vec<Node>,
+    levels: Vec<PageBuilder>,
 }
 
-impl Default for Tree {
+impl Default for TreeBuilder {
     fn default() -> Self {
-        let levels = vec![Node::new(Kind::Leaf)];
-        Tree { levels }
+        let levels = vec![PageBuilder::new(PageKind::Leaf)];
+        TreeBuilder { levels }
     }
 }
 
-impl Tree {
+impl TreeBuilder {
     /// Adds a row. Its key must be greater than all earlier keys.
-    pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut Pages) {
-        let what = What::Value {
+    pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut PageWriter) {
+        let payload = ElementPayload::Value {
             bucket: false,
             length: length(value),
         };
-        self.add(0, key, value, what, pages);
+        self.add(0, key, value, payload, pages);
     }
 
     /// Adds a bucket with the root page `root`. Its name must be greater than all earlier names.
-    pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut Pages) {
+    pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut PageWriter) {
         // The root page is followed by the bucket's sequence number, which this writer leaves at 0.
         let value = [root.to_le_bytes(), [0; 8]].concat();
-        let what = What::Value {
+        let payload = ElementPayload::Value {
             bucket: true,
             length: length(&value),
         };
-        self.add(0, name, &value, what, pages);
+        self.add(0, name, &value, payload, pages);
     }
 
     /// Emits the partly filled pages and returns the number of the root page.
-    pub fn finish(mut self, pages: &mut Pages) -> u64 {
+    pub fn finish(mut self, pages: &mut PageWriter) -> u64 {
         let mut level = 0;
         loop {
             let first = self.levels[level].first_key();
@@ -118,26 +118,33 @@ impl Tree {
             if level == self.levels.len() {
                 return page;
             }
-            self.add(level, &first, &[], What::Child(page), pages);
+            self.add(level, &first, &[], ElementPayload::Child(page), pages);
         }
     }
 
-    fn add(&mut self, level: usize, key: &[u8], value: &[u8], what: What, pages: &mut Pages) {
+    fn add(
+        &mut self,
+        level: usize,
+        key: &[u8],
+        value: &[u8],
+        payload: ElementPayload,
+        pages: &mut PageWriter,
+    ) {
         if level == self.levels.len() {
-            self.levels.push(Node::new(Kind::Branch));
+            self.levels.push(PageBuilder::new(PageKind::Branch));
         }
         let node = &mut self.levels[level];
         let grown = node.length() + ELEMENT_BYTES + key.len() + value.len();
         if !node.elements.is_empty() && grown as u64 > pages.page_size {
             let first = node.first_key();
             let page = pages.push(node);
-            self.add(level + 1, &first, &[], What::Child(page), pages);
+            self.add(level + 1, &first, &[], ElementPayload::Child(page), pages);
         }
         let node = &mut self.levels[level];
-        node.elements.push(Element {
-            place: node.data.len(),
-            key: length(key),
-            what,
+        node.elements.push(PendingElement {
+            offset: node.data.len(),
+            key_len: length(key),
+            payload,
         });
         node.data.extend(key);
         node.data.extend(value);
@@ -146,16 +153,16 @@ impl Tree {
 
 /// A branch or leaf page that is being filled.
 #[derive(Debug)]
-struct Node {
-    kind: Kind,
-    elements: Vec<Element>,
+struct PageBuilder {
+    kind: PageKind,
+    elements: Vec<PendingElement>,
     /// The keys, each followed by its value.
     data: Vec<u8>,
 }
 
-impl Node {
-    fn new(kind: Kind) -> Node {
-        Node {
+impl PageBuilder {
+    fn new(kind: PageKind) -> PageBuilder {
+        PageBuilder {
             kind,
             elements: Vec::new(),
             data: Vec::new(),
@@ -163,46 +170,46 @@ impl Node {
     }
 
     fn length(&self) -> usize {
-        HEAD_BYTES + self.elements.len() * ELEMENT_BYTES + self.data.len()
+        HEADER_BYTES + self.elements.len() * ELEMENT_BYTES + self.data.len()
     }
 
     fn first_key(&self) -> Vec<u8> {
         let first = self.elements.first();
-        let length = first.map_or(0, |element| element.key as usize);
+        let length = first.map_or(0, |element| element.key_len as usize);
         self.data[..length].to_vec()
     }
 }
 
 #[derive(Debug)]
-struct Element {
+struct PendingElement {
     /// Offset of the key in the page's `data`.
-    place: usize,
-    key: u32,
-    what: What,
+    offset: usize,
+    key_len: u32,
+    payload: ElementPayload,
 }
 
 #[derive(Debug)]
-enum What {
+enum ElementPayload {
     Value { bucket: bool, length: u32 },
     Child(u64),
 }
 
-impl Element {
-    /// Encodes the element. `away` is the distance in bytes from the element to the start of the page's key and value
+impl PendingElement {
+    /// Encodes the element. `data_distance` is the distance in bytes from the element to the start of the page's key and value
     /// data.
-    fn bytes(&self, away: usize) -> [u8; ELEMENT_BYTES] {
-        let place = u32::try_from(away + self.place).expect("a page is shorter");
+    fn bytes(&self, data_distance: usize) -> [u8; ELEMENT_BYTES] {
+        let position = u32::try_from(data_distance + self.offset).expect("a page is shorter");
         let [mut first, mut second] = [[0; 8]; 2];
-        match self.what {
-            What::Value { bucket, length } => {
+        match self.payload {
+            ElementPayload::Value { bucket, length } => {
                 first[..4].copy_from_slice(&u32::from(bucket).to_le_bytes());
-                first[4..].copy_from_slice(&place.to_le_bytes());
-                second[..4].copy_from_slice(&self.key.to_le_bytes());
+                first[4..].copy_from_slice(&position.to_le_bytes());
+                second[..4].copy_from_slice(&self.key_len.to_le_bytes());
                 second[4..].copy_from_slice(&length.to_le_bytes());
             }
-            What::Child(page) => {
-                first[..4].copy_from_slice(&place.to_le_bytes());
-                first[4..].copy_from_slice(&self.key.to_le_bytes());
+            ElementPayload::Child(page) => {
+                first[..4].copy_from_slice(&position.to_le_bytes());
+                first[4..].copy_from_slice(&self.key_len.to_le_bytes());
                 second = page.to_le_bytes();
             }
         }

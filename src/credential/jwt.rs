@@ -3,7 +3,7 @@
 
 pub use super::jwt_keys::JwtError;
 
-use super::es512::Es512;
+use super::es512::Es512Keys;
 use crate::planted::{Bug, planted};
 use crate::state::UserName;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
@@ -13,13 +13,13 @@ use std::time::Duration;
 
 /// A member's JWT keys, signing method and token lifetime. The `Debug` output contains no key.
 pub struct Jwt {
-    method: Method,
+    method: SigningMethod,
     ttl: Duration,
 }
 
 /// A JWT signing method with its keys. The signing key is absent on a member that only verifies tokens.
-enum Method {
-    Es512(Es512),
+enum SigningMethod {
+    Es512(Es512Keys),
     /// Any method that the `jsonwebtoken` crate supports.
     Other {
         algorithm: Algorithm,
@@ -51,12 +51,12 @@ impl Jwt {
         ttl: Duration,
     ) -> Result<Jwt, JwtError> {
         let method = if method == "ES512" {
-            Method::Es512(Es512::read(private, public)?)
+            SigningMethod::Es512(Es512Keys::read(private, public)?)
         } else {
-            Method::read(method, private, public)?
+            SigningMethod::read(method, private, public)?
         };
         let jwt = Jwt { method, ttl };
-        if jwt.signs() && !jwt.keys_match() {
+        if jwt.can_sign() && !jwt.keys_match() {
             return Err(JwtError::Mismatch);
         }
         Ok(jwt)
@@ -68,10 +68,10 @@ impl Jwt {
     }
 
     /// Whether this member has a key to sign JWTs.
-    pub(crate) fn signs(&self) -> bool {
+    pub(crate) fn can_sign(&self) -> bool {
         match &self.method {
-            Method::Es512(keys) => keys.signs(),
-            Method::Other { signing, .. } => signing.is_some(),
+            SigningMethod::Es512(keys) => keys.can_sign(),
+            SigningMethod::Other { signing, .. } => signing.is_some(),
         }
     }
 
@@ -89,24 +89,29 @@ impl Jwt {
         let claims = self.method.verify(token)?;
         // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
         // zero.
-        let moment = |name: &str| match claims.get(name) {
+        let time_claim = |name: &str| match claims.get(name) {
             None => Some(0.0),
             Some(at) => at.as_f64(),
         };
-        let (expiry, beginning) = (moment("exp")?, whole(moment("nbf")?));
-        let is_over = expiry != 0.0 && now >= whole(expiry) && !planted(Bug::ClaimExpiryIgnored);
-        if is_over || now < beginning {
+        let (expiry, not_before) = (time_claim("exp")?, truncate_to_u64(time_claim("nbf")?));
+        let is_expired =
+            expiry != 0.0 && now >= truncate_to_u64(expiry) && !planted(Bug::ClaimExpiryIgnored);
+        if is_expired || now < not_before {
             return None;
         }
         Some(Claims {
             user: UserName(claims.get("username")?.as_str()?.to_owned()),
-            revision: whole(claims.get("revision")?.as_f64()?),
+            revision: truncate_to_u64(claims.get("revision")?.as_f64()?),
         })
     }
 }
 
-impl Method {
-    fn read(name: &str, private: Option<&[u8]>, public: Option<&[u8]>) -> Result<Method, JwtError> {
+impl SigningMethod {
+    fn read(
+        name: &str,
+        private: Option<&[u8]>,
+        public: Option<&[u8]>,
+    ) -> Result<SigningMethod, JwtError> {
         let algorithm = name.parse();
         let algorithm = algorithm.map_err(|_| JwtError::Method(name.to_owned()))?;
         let (signing, verifying) = match algorithm {
@@ -124,7 +129,7 @@ impl Method {
         validation.validate_exp = false;
         validation.validate_aud = false;
         validation.required_spec_claims.clear();
-        Ok(Method::Other {
+        Ok(SigningMethod::Other {
             algorithm,
             signing,
             verifying,
@@ -134,8 +139,8 @@ impl Method {
 
     fn sign(&self, claims: &Value) -> Option<String> {
         match self {
-            Method::Es512(keys) => keys.sign(claims),
-            Method::Other {
+            SigningMethod::Es512(keys) => keys.sign(claims),
+            SigningMethod::Other {
                 algorithm, signing, ..
             } => jsonwebtoken::encode(&Header::new(*algorithm), claims, signing.as_ref()?).ok(),
         }
@@ -144,8 +149,8 @@ impl Method {
     /// Returns the claims of `token` if its signature is valid.
     fn verify(&self, token: &str) -> Option<Map<String, Value>> {
         match self {
-            Method::Es512(keys) => keys.verify(token),
-            Method::Other {
+            SigningMethod::Es512(keys) => keys.verify(token),
+            SigningMethod::Other {
                 verifying,
                 validation,
                 ..
@@ -163,16 +168,16 @@ impl Method {
     clippy::cast_sign_loss,
     reason = "`as` saturates, which is what is wanted"
 )]
-fn whole(number: f64) -> u64 {
+fn truncate_to_u64(number: f64) -> u64 {
     number as u64
 }
 
 impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let signs = if self.signs() { "signs" } else { "verifies" };
+        let signs = if self.can_sign() { "signs" } else { "verifies" };
         match &self.method {
-            Method::Es512(_) => write!(f, "Jwt({signs} ES512)"),
-            Method::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
+            SigningMethod::Es512(_) => write!(f, "Jwt({signs} ES512)"),
+            SigningMethod::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
         }
     }
 }
@@ -201,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_says_who_and_when_until_its_time_is_over() {
+    fn jwt_yields_user_and_revision_until_it_expires() {
         let jwt = secret("HS256");
         let token = jwt.sign(&"alice".into(), 7, 100).unwrap();
         assert_eq!(jwt.verify(&token, 159), claims("alice", 7));
@@ -209,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn another_method_another_secret_and_no_signature_are_refused() {
+    fn jwt_with_wrong_method_wrong_secret_or_no_signature_is_rejected() {
         let token = secret("HS384").sign(&"alice".into(), 7, 0).unwrap();
         assert_eq!(secret("HS256").verify(&token, 0), None);
         let other = Jwt::new("HS384", Some(b"other"), None, TTL).unwrap();
@@ -228,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_may_be_odd_but_not_missing() {
+    fn unusual_claims_are_accepted_but_invalid_or_missing_ones_are_not() {
         let jwt = secret("HS256");
         for (body, expected) in [
             (json!({"username": "a", "revision": 3}), claims("a", 3)),
@@ -257,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_said_at_the_start() {
+    fn invalid_method_or_key_is_reported_at_construction() {
         let new = |method, private: Option<&'static [u8]>, public: Option<&'static [u8]>| {
             Jwt::new(method, private, public, TTL)
                 .unwrap_err()

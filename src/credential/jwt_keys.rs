@@ -31,7 +31,7 @@ pub enum JwtError {
     Mismatch,
 }
 
-type Keys = (Option<EncodingKey>, DecodingKey);
+type JwtKeyPair = (Option<EncodingKey>, DecodingKey);
 
 /// Parses the signing key, if `private` is given, and the verification key. Without `public`, the verification key is
 /// derived from `private`.
@@ -42,12 +42,16 @@ pub(super) fn read(
     method: Algorithm,
     private: Option<&[u8]>,
     public: Option<&[u8]>,
-) -> Result<Keys, JwtError> {
-    let signing = private.map(|pem| signing(method, pem)).transpose()?;
+) -> Result<JwtKeyPair, JwtError> {
+    let signing = private.map(|pem| signing_key(method, pem)).transpose()?;
     // Derive the public key even if one is given, because this detects a private key that cannot sign.
-    let belonging = private.map(|pem| belonging(method, pem)).transpose()?;
-    let given = public.map(|pem| verifying(method, pem)).transpose()?;
-    let verifying = given.or(belonging);
+    let derived = private
+        .map(|pem| derive_public_key(method, pem))
+        .transpose()?;
+    let given = public
+        .map(|pem| verification_key(method, pem))
+        .transpose()?;
+    let verifying = given.or(derived);
     Ok((signing, verifying.ok_or(JwtError::MissingKey("pub-key"))?))
 }
 
@@ -58,7 +62,7 @@ fn is_rsa(method: Algorithm) -> bool {
     )
 }
 
-pub(super) fn unreadable(name: &'static str) -> impl Fn(&dyn std::fmt::Display) -> JwtError {
+pub(super) fn invalid_key(name: &'static str) -> impl Fn(&dyn std::fmt::Display) -> JwtError {
     move |cause| JwtError::Key(name, cause.to_string())
 }
 
@@ -67,10 +71,10 @@ pub(super) const SEC1: &str = "EC PRIVATE KEY";
 
 /// Returns the private key block of a PEM file. Skips the curve parameters that `openssl ecparam -genkey` writes first.
 pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
-    let blocks = pem::parse_many(text).map_err(|cause| unreadable("priv-key")(&cause))?;
+    let blocks = pem::parse_many(text).map_err(|cause| invalid_key("priv-key")(&cause))?;
     let mut blocks = blocks.into_iter();
     let key = blocks.find(|block| block.tag() != "EC PARAMETERS");
-    key.ok_or_else(|| unreadable("priv-key")(&"no key in it"))
+    key.ok_or_else(|| invalid_key("priv-key")(&"no key in it"))
 }
 
 /// Returns the private key in a PEM file as PKCS#8 or PKCS#1, the formats that `jsonwebtoken` accepts.
@@ -87,11 +91,11 @@ fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
         parameters: Some(curve),
     };
     let wrapped = PrivateKeyInfo::new(algorithm, block.contents()).to_der();
-    let wrapped = wrapped.map_err(|cause| unreadable("priv-key")(&cause))?;
+    let wrapped = wrapped.map_err(|cause| invalid_key("priv-key")(&cause))?;
     Ok(Pem::new("PRIVATE KEY", wrapped))
 }
 
-fn signing(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
+fn signing_key(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
     let text = pem::encode(&private_key(method, text)?);
     let text = text.as_bytes();
     let key = match method {
@@ -99,43 +103,43 @@ fn signing(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
         Algorithm::ES256 | Algorithm::ES384 => EncodingKey::from_ec_pem(text),
         _ => EncodingKey::from_rsa_pem(text),
     };
-    key.map_err(|cause| unreadable("priv-key")(&cause))
+    key.map_err(|cause| invalid_key("priv-key")(&cause))
 }
 
 /// Returns the public key from a PEM file that holds either a bare key or a certificate.
 pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
-    let pem = pem::parse(text).map_err(|cause| unreadable("pub-key")(&cause))?;
+    let pem = pem::parse(text).map_err(|cause| invalid_key("pub-key")(&cause))?;
     match pem.tag() {
         "CERTIFICATE" => key_of_certificate(pem.contents()),
         "PUBLIC KEY" | "RSA PUBLIC KEY" => Ok(pem),
-        other => Err(unreadable("pub-key")(&format!("{other} is no public key"))),
+        other => Err(invalid_key("pub-key")(&format!("{other} is no public key"))),
     }
 }
 
-fn verifying(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
+fn verification_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
     let key = public_key(text)?;
-    public_keys::check(method, &key).map_err(|cause| unreadable("pub-key")(&cause))?;
+    public_keys::check(method, &key).map_err(|cause| invalid_key("pub-key")(&cause))?;
     let text = pem::encode(&key).into_bytes();
     let key = match method {
         Algorithm::EdDSA => DecodingKey::from_ed_pem(&text),
         Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(&text),
         _ => DecodingKey::from_rsa_pem(&text),
     };
-    key.map_err(|cause| unreadable("pub-key")(&cause))
+    key.map_err(|cause| invalid_key("pub-key")(&cause))
 }
 
 fn key_of_certificate(der: &[u8]) -> Result<Pem, JwtError> {
     let certificate = x509_cert::Certificate::from_der(der)
         .and_then(|certificate| certificate.tbs_certificate.subject_public_key_info.to_der());
-    let key = certificate.map_err(|cause| unreadable("pub-key")(&cause))?;
+    let key = certificate.map_err(|cause| invalid_key("pub-key")(&cause))?;
     Ok(Pem::new("PUBLIC KEY", key))
 }
 
 /// Derives the verification key from a private key in PEM format.
-fn belonging(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
+fn derive_public_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
     let pem = private_key(method, text)?;
     let der = pem.contents();
-    let rejected = |cause: ring::error::KeyRejected| unreadable("priv-key")(&cause);
+    let rejected = |cause: ring::error::KeyRejected| invalid_key("priv-key")(&cause);
     if is_rsa(method) {
         let pair = if pem.tag() == "RSA PRIVATE KEY" {
             RsaKeyPair::from_der(der)
@@ -190,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn every_method_signs_and_verifies() {
+    fn every_jwt_signing_method_signs_and_verifies() {
         let rsa = [key!("rsa.pub"), key!("rsa.crt")];
         for method in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"] {
             check(method, key!("rsa.key"), &rsa);
@@ -211,10 +215,10 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_could_never_verify_is_refused_with_the_reason() {
-        let refused = |method, public| {
-            let refused = Jwt::new(method, None, public, Duration::from_secs(60));
-            refused.unwrap_err().to_string()
+    fn unusable_key_is_rejected_with_the_reason() {
+        let error_for = |method, public| {
+            let error_for = Jwt::new(method, None, public, Duration::from_secs(60));
+            error_for.unwrap_err().to_string()
         };
         for (method, public, reason) in [
             (
@@ -229,7 +233,7 @@ mod tests {
             ("RS256", key!("p256.crt"), "no key for RS256"),
             ("EdDSA", key!("rsa.pub"), "no key for EdDSA"),
         ] {
-            assert_eq!(refused(method, public), format!("pub-key: {reason}"));
+            assert_eq!(error_for(method, public), format!("pub-key: {reason}"));
         }
         let small = Jwt::new(
             "RS256",
@@ -242,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_two_pairs_are_noticed() {
+    fn mismatched_key_pair_and_wrong_private_key_type_are_rejected() {
         let ttl = Duration::from_secs(60);
         let mixed = Jwt::new("RS256", key!("rsa.key"), key!("other.pub"), ttl);
         assert_eq!(mixed.unwrap_err(), JwtError::Mismatch);

@@ -10,16 +10,16 @@
 //! An unknown user and a wrong password produce the same error and take the same time.
 
 use super::jwt::Jwt;
-use super::passwords::{PasswordError, Passwords, Secret};
-use super::simple_token::Prefix;
-use crate::node::{Node, NodeError, Outcome, View};
-use crate::observer::Observed;
+use super::passwords::{PasswordError, PasswordHasher, PlainPassword};
+use super::simple_token::TokenPrefix;
+use crate::node::{Node, NodeError, ProposalOutcome, View};
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{
     ApplyError, Authenticate, Caller, Command, LoginRecord, Op, Response, TokenKind, UserName,
 };
-use crate::window::{self, Window};
+use crate::window::{self, DelayWindow};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -32,7 +32,7 @@ pub(crate) struct Login {
     /// The complete token. It must be sent to the client only.
     pub(crate) token: String,
     /// Outcome of the log entry that issued the token.
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ProposalOutcome,
 }
 
 /// Reason why a login failed.
@@ -56,11 +56,11 @@ pub(crate) enum LoginError {
 }
 
 /// One Authenticate request in progress.
-pub(crate) struct Attempt<'a> {
+pub(crate) struct LoginAttempt<'a> {
     /// The member that received the request.
     pub(crate) node: &'a Node,
     /// The member's password hashing workers.
-    pub(crate) passwords: &'a Passwords,
+    pub(crate) passwords: &'a PasswordHasher,
     /// The member's JWT keys, or `None` if it issues simple tokens.
     pub(crate) jwt: Option<&'a Jwt>,
     /// Wall clock, used to set the expiry of a JWT.
@@ -68,14 +68,14 @@ pub(crate) struct Attempt<'a> {
     /// Name of the user who logs in.
     pub(crate) user: &'a UserName,
     /// Password that the client presented.
-    pub(crate) password: Secret,
+    pub(crate) password: PlainPassword,
     /// The client's request id, for the observer.
     pub(crate) call: &'a str,
     /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
-impl Attempt<'_> {
+impl LoginAttempt<'_> {
     /// Runs the login, and retries if the user's epoch changes during an attempt.
     ///
     /// # Errors
@@ -94,7 +94,7 @@ impl Attempt<'_> {
         let view = self.current_view().await?;
         let record = self.record(&view)?;
         if record.as_ref().is_some_and(|record| record.no_password) {
-            return Err(self.refuse(&view, ApplyError::NoPasswordUser));
+            return Err(self.reject(&view, ApplyError::NoPasswordUser));
         }
         let hash = record
             .as_ref()
@@ -118,7 +118,7 @@ impl Attempt<'_> {
         }
         let view = self.current_view().await?;
         if self.record(&view)?.map(|record| record.epoch) == epoch {
-            return Err(self.refuse(&view, ApplyError::AuthFailed));
+            return Err(self.reject(&view, ApplyError::AuthFailed));
         }
         Ok(None)
     }
@@ -126,11 +126,15 @@ impl Attempt<'_> {
     /// Proposes an `Authenticate` entry for a password that matched at `epoch`. Returns `None` if the epoch has changed
     /// by the time the entry is applied.
     async fn issue(&self, epoch: u64) -> Result<Option<Login>, LoginError> {
-        if self.jwt.is_some_and(|jwt| !jwt.signs()) {
+        if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
         }
-        window::pass(Window::PasswordCheckedToProposed, self.node.member_id()).await;
-        let prefix = Prefix::draw();
+        window::pass(
+            DelayWindow::PasswordCheckedToProposed,
+            self.node.member_id(),
+        )
+        .await;
+        let prefix = TokenPrefix::generate();
         let request_id = self.node.next_request_id();
         let op = Op::Authenticate(Authenticate {
             user: self.user.clone(),
@@ -147,7 +151,7 @@ impl Attempt<'_> {
             caller: Caller::ANONYMOUS,
             op,
         };
-        self.node.observer().observe(Observed::Proposed {
+        self.node.observer().observe(ObservedEvent::Proposed {
             call: self.call,
             request_id,
         });
@@ -169,7 +173,7 @@ impl Attempt<'_> {
                 Ok(Some(Login { token, outcome }))
             }
             Ok(other) => unreachable!("a login was answered with {other:?}"),
-            Err(refused) => Err(refused.clone().into()),
+            Err(error) => Err(error.clone().into()),
         }
     }
 
@@ -185,18 +189,18 @@ impl Attempt<'_> {
     /// disabled.
     fn record(&self, view: &View) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
-            return Err(self.refuse(view, ApplyError::AuthNotEnabled));
+            return Err(self.reject(view, ApplyError::AuthNotEnabled));
         }
         Ok(view.state.login_record(self.user))
     }
 
     /// Reports to the observer that the login was rejected based on `view`, and returns the error.
-    fn refuse(&self, view: &View, refusal: ApplyError) -> LoginError {
+    fn reject(&self, view: &View, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
-        self.node.observer().observe(Observed::Served {
+        self.node.observer().observe(ObservedEvent::Served {
             call: self.call,
             index,
         });
-        LoginError::Refused(refusal)
+        LoginError::Refused(error)
     }
 }

@@ -2,7 +2,7 @@
 //! `state` decides what a credential is allowed to do, and `api` finds the credential of each request.
 
 #[cfg(simulated)]
-mod bcrypt_once;
+mod bcrypt_cache;
 mod es512;
 pub mod jwt;
 mod jwt_keys;

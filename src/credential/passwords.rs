@@ -4,7 +4,7 @@
 //! This module never puts a password into an error or a log line.
 
 #[cfg(simulated)]
-use super::bcrypt_once as algorithm;
+use super::bcrypt_cache as algorithm;
 use crate::platform::{WorkError, Workers};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
@@ -23,12 +23,12 @@ const LOWEST_COST: u32 = 4;
 
 /// A plaintext password from a client. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct Secret(String);
+pub(crate) struct PlainPassword(String);
 
-impl Secret {
+impl PlainPassword {
     /// Wraps the password from a request.
-    pub(crate) fn new(text: String) -> Secret {
-        Secret(text)
+    pub(crate) fn new(text: String) -> PlainPassword {
+        PlainPassword(text)
     }
 
     /// Whether the password is the empty string.
@@ -46,7 +46,7 @@ impl Secret {
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for PlainPassword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(redacted)")
     }
@@ -71,18 +71,18 @@ pub(crate) enum PasswordError {
 
 impl PasswordError {
     /// Whether the error is caused by the server rather than by the client's input.
-    pub(crate) fn is_ours(&self) -> bool {
+    pub(crate) fn is_server_error(&self) -> bool {
         !matches!(self, PasswordError::TooLong)
     }
 }
 
 /// Hashes and compares passwords on a member's worker threads. Clones share the workers.
 #[derive(Clone)]
-pub(crate) struct Passwords {
-    shared: Arc<Shared>,
+pub(crate) struct PasswordHasher {
+    shared: Arc<HasherInner>,
 }
 
-struct Shared {
+struct HasherInner {
     /// bcrypt cost of new hashes and of the decoy hash.
     cost: u32,
     workers: Workers,
@@ -91,15 +91,15 @@ struct Shared {
     decoy: String,
 }
 
-impl Passwords {
+impl PasswordHasher {
     /// Creates a hasher that runs `workers` hashes at a time (at least one). New hashes use the bcrypt `cost` (4 to
     /// 31); simulations always use 4.
-    pub(crate) fn new(cost: u32, workers: usize) -> Passwords {
+    pub(crate) fn new(cost: u32, workers: usize) -> PasswordHasher {
         let cost = if cfg!(simulated) { LOWEST_COST } else { cost };
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
         let decoy = format!("$2b${cost:02}$gatehousegatehousegatenosuchpasswordnosuchpasswordnoO");
-        Passwords {
-            shared: Arc::new(Shared {
+        PasswordHasher {
+            shared: Arc::new(HasherInner {
                 cost,
                 workers: Workers::new(workers),
                 decoy,
@@ -114,7 +114,7 @@ impl Passwords {
     /// waiting, and [`PasswordError::Timeout`] if the hash is not ready by `deadline`.
     pub(crate) async fn hash(
         &self,
-        password: Secret,
+        password: PlainPassword,
         deadline: Instant,
     ) -> Result<PasswordHash, PasswordError> {
         if password.is_too_long() {
@@ -138,11 +138,11 @@ impl Passwords {
     /// the comparison is not done by `deadline`.
     pub(crate) async fn matches(
         &self,
-        password: Secret,
+        password: PlainPassword,
         hash: Option<&PasswordHash>,
         deadline: Instant,
     ) -> Result<bool, PasswordError> {
-        let stored = hash.and_then(usable);
+        let stored = hash.and_then(valid_bcrypt_hash);
         let possible = stored.is_some() && !password.is_too_long();
         let against = stored.unwrap_or_else(|| self.shared.decoy.clone());
         let equal = self
@@ -168,7 +168,7 @@ impl From<WorkError> for PasswordError {
 }
 
 /// Returns a stored hash as text if it is a valid bcrypt hash. An administrator can store arbitrary bytes as a hash.
-fn usable(hash: &PasswordHash) -> Option<String> {
+fn valid_bcrypt_hash(hash: &PasswordHash) -> Option<String> {
     let text = std::str::from_utf8(&hash.0).ok()?;
     let parts: bcrypt::HashParts = text.parse().ok()?;
     (4..=31)
@@ -181,8 +181,8 @@ mod tests {
     use super::*;
     use std::pin::Pin;
 
-    fn secret(text: &str) -> Secret {
-        Secret::new(text.to_owned())
+    fn secret(text: &str) -> PlainPassword {
+        PlainPassword::new(text.to_owned())
     }
 
     fn stored(text: &str) -> PasswordHash {
@@ -190,29 +190,28 @@ mod tests {
     }
 
     /// Returns a deadline that leaves enough time for any hash in these tests.
-    fn soon() -> Instant {
+    fn deadline() -> Instant {
         Instant::now() + std::time::Duration::from_secs(60)
     }
 
     /// Runs `test` on madsim in a simulation build, and on tokio in a real build.
-    fn block_on(story: impl Future<Output = ()> + 'static) {
+    fn block_on(test: impl Future<Output = ()> + 'static) {
         // Erase the future's type, so that the runtime is compiled only once.
-        let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
+        let test: Pin<Box<dyn Future<Output = ()>>> = Box::pin(test);
         #[cfg(simulated)]
-        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())
-            .block_on(story);
+        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(test);
         #[cfg(not(simulated))]
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .unwrap()
-            .block_on(story);
+            .block_on(test);
     }
 
     #[test]
-    fn a_hash_matches_its_password_and_no_other() {
+    fn hash_matches_only_its_own_password() {
         block_on(async {
-            let passwords = Passwords::new(4, 2);
+            let passwords = PasswordHasher::new(4, 2);
             for (set, presented, expected) in [
                 ("right", "right", true),
                 ("right", "wrong", false),
@@ -220,9 +219,9 @@ mod tests {
                 ("", "", true),
                 ("with\0zero", "with", false),
             ] {
-                let hash = passwords.hash(secret(set), soon()).await.unwrap();
+                let hash = passwords.hash(secret(set), deadline()).await.unwrap();
                 let answer = passwords
-                    .matches(secret(presented), Some(&hash), soon())
+                    .matches(secret(presented), Some(&hash), deadline())
                     .await;
                 assert_eq!(answer, Ok(expected), "{set:?} presented as {presented:?}");
             }
@@ -230,10 +229,13 @@ mod tests {
     }
 
     #[test]
-    fn without_a_usable_hash_nothing_matches() {
+    fn no_password_matches_a_missing_or_invalid_hash() {
         block_on(async {
-            let passwords = Passwords::new(4, 2);
-            assert_eq!(passwords.matches(secret(""), None, soon()).await, Ok(false));
+            let passwords = PasswordHasher::new(4, 2);
+            assert_eq!(
+                passwords.matches(secret(""), None, deadline()).await,
+                Ok(false)
+            );
             for text in [
                 "",
                 "plain",
@@ -241,7 +243,7 @@ mod tests {
             ] {
                 assert_eq!(
                     passwords
-                        .matches(secret(text), Some(&stored(text)), soon())
+                        .matches(secret(text), Some(&stored(text)), deadline())
                         .await,
                     Ok(false),
                     "{text:?}"
@@ -251,23 +253,23 @@ mod tests {
     }
 
     #[test]
-    fn the_decoy_is_a_comparison_at_the_configured_cost() {
-        let passwords = Passwords::new(4, 1);
+    fn decoy_hash_uses_the_configured_cost() {
+        let passwords = PasswordHasher::new(4, 1);
         let parts: bcrypt::HashParts = passwords.shared.decoy.parse().unwrap();
         assert_eq!(parts.get_cost(), 4);
     }
 
     #[test]
-    fn hashes_of_other_programs_are_accepted() {
+    fn bcrypt_versions_2a_2b_and_2y_are_accepted() {
         block_on(async {
-            let passwords = Passwords::new(4, 1);
-            let own = passwords.hash(secret("pass"), soon()).await.unwrap();
+            let passwords = PasswordHasher::new(4, 1);
+            let own = passwords.hash(secret("pass"), deadline()).await.unwrap();
             let own = String::from_utf8(own.0.to_vec()).unwrap();
             for version in ["$2a$", "$2b$", "$2y$"] {
                 let theirs = own.replacen("$2b$", version, 1);
                 assert_eq!(
                     passwords
-                        .matches(secret("pass"), Some(&stored(&theirs)), soon())
+                        .matches(secret("pass"), Some(&stored(&theirs)), deadline())
                         .await,
                     Ok(true),
                     "{version}"
@@ -277,25 +279,25 @@ mod tests {
     }
 
     #[test]
-    fn what_bcrypt_would_ignore_is_refused() {
+    fn password_longer_than_72_bytes_is_rejected() {
         block_on(async {
-            let passwords = Passwords::new(4, 1);
+            let passwords = PasswordHasher::new(4, 1);
             let longest = "x".repeat(72);
-            let hash = passwords.hash(secret(&longest), soon()).await.unwrap();
+            let hash = passwords.hash(secret(&longest), deadline()).await.unwrap();
             assert_eq!(
                 passwords
-                    .matches(secret(&longest), Some(&hash), soon())
+                    .matches(secret(&longest), Some(&hash), deadline())
                     .await,
                 Ok(true)
             );
             let longer = "x".repeat(73);
             assert_eq!(
-                passwords.hash(secret(&longer), soon()).await,
+                passwords.hash(secret(&longer), deadline()).await,
                 Err(PasswordError::TooLong)
             );
             assert_eq!(
                 passwords
-                    .matches(secret(&longer), Some(&hash), soon())
+                    .matches(secret(&longer), Some(&hash), deadline())
                     .await,
                 Ok(false)
             );
@@ -303,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_does_not_show_in_debug_output() {
+    fn password_is_redacted_in_debug_output() {
         assert_eq!(format!("{:?}", secret("hunter2")), "Secret(redacted)");
     }
 }

@@ -26,7 +26,7 @@ const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 /// Returns a message that explains why `method` cannot use the key.
 pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
     if key.tag() == "RSA PUBLIC KEY" {
-        return rsa(method, key.contents());
+        return check_rsa_size(method, key.contents());
     }
     let info = SubjectPublicKeyInfoRef::from_der(key.contents());
     let info = info.map_err(|cause| cause.to_string())?;
@@ -42,13 +42,13 @@ pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
         return Err(format!("no key for {method:?}"));
     }
     if kind == RSA {
-        rsa(method, info.subject_public_key.raw_bytes())?;
+        check_rsa_size(method, info.subject_public_key.raw_bytes())?;
     }
     Ok(())
 }
 
 /// Checks the size of an RSA public key. `der` encodes the modulus and the exponent.
-fn rsa(method: Algorithm, der: &[u8]) -> Result<(), String> {
+fn check_rsa_size(method: Algorithm, der: &[u8]) -> Result<(), String> {
     let numbers = SequenceOf::<UintRef<'_>, 2>::from_der(der);
     let numbers = numbers.map_err(|cause| cause.to_string())?;
     let modulus = numbers.get(0).map_or(&[][..], UintRef::as_bytes);
@@ -59,8 +59,8 @@ fn rsa(method: Algorithm, der: &[u8]) -> Result<(), String> {
     if RSA_BITS.contains(&bits) {
         return Ok(());
     }
-    let (least, most) = RSA_BITS.into_inner();
+    let (min, max) = RSA_BITS.into_inner();
     Err(format!(
-        "{method:?} needs a key of {least} to {most} bits, and this has {bits}"
+        "{method:?} needs a key of {min} to {max} bits, and this has {bits}"
     ))
 }

@@ -14,24 +14,24 @@ const PREFIX_LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
 /// Largest multiple of 52 that fits in a byte. Random bytes at or above it are discarded to avoid modulo bias.
-const FAIR_DRAWS: u8 = 208;
+const UNBIASED_LIMIT: u8 = 208;
 
 /// The secret random part of a simple token. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct Prefix(String);
+pub(crate) struct TokenPrefix(String);
 
-impl Prefix {
+impl TokenPrefix {
     /// Generates a prefix from the operating system's random number generator.
-    pub(crate) fn draw() -> Prefix {
+    pub(crate) fn generate() -> TokenPrefix {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
             for byte in random_bytes::<32>() {
-                if byte < FAIR_DRAWS && letters.len() < PREFIX_LETTERS {
+                if byte < UNBIASED_LIMIT && letters.len() < PREFIX_LETTERS {
                     letters.push(char::from(ALPHABET[usize::from(byte) % ALPHABET.len()]));
                 }
             }
         }
-        Prefix(letters)
+        TokenPrefix(letters)
     }
 
     /// Returns the SHA-256 hash of the prefix, which the log and the store hold in its place.
@@ -45,7 +45,7 @@ impl Prefix {
     }
 }
 
-impl fmt::Debug for Prefix {
+impl fmt::Debug for TokenPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Prefix(redacted)")
     }
@@ -77,8 +77,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drawn_token_is_found_under_its_key() {
-        let prefix = Prefix::draw();
+    fn generated_token_parses_to_its_key() {
+        let prefix = TokenPrefix::generate();
         let text = prefix.token(7);
         assert_eq!(text.len(), PREFIX_LETTERS + 2);
         assert!(
@@ -93,11 +93,11 @@ mod tests {
                 prefix_hash: prefix.hash()
             })
         );
-        assert_ne!(prefix.hash(), Prefix::draw().hash());
+        assert_ne!(prefix.hash(), TokenPrefix::generate().hash());
     }
 
     #[test]
-    fn what_has_no_single_dot_before_a_decimal_index_is_no_token() {
+    fn token_needs_exactly_one_dot_before_a_decimal_index() {
         for text in [
             "",
             "abc",
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_does_not_show_in_debug_output() {
-        assert_eq!(format!("{:?}", Prefix::draw()), "Prefix(redacted)");
+    fn token_prefix_is_redacted_in_debug_output() {
+        assert_eq!(format!("{:?}", TokenPrefix::generate()), "Prefix(redacted)");
     }
 }

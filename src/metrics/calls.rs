@@ -33,7 +33,7 @@ const DEADLINE_EXCEEDED: usize = 4;
 
 /// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RpcKind {
     /// One request and one response.
     Unary,
     /// One request and a stream of responses.
@@ -42,18 +42,18 @@ pub(crate) enum Kind {
     BidiStream,
 }
 
-impl Kind {
+impl RpcKind {
     /// Returns the value of the `grpc_type` label.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Unary => "unary",
-            Kind::ServerStream => "server_stream",
-            Kind::BidiStream => "bidi_stream",
+            RpcKind::Unary => "unary",
+            RpcKind::ServerStream => "server_stream",
+            RpcKind::BidiStream => "bidi_stream",
         }
     }
 }
 
-use Kind::{BidiStream, ServerStream, Unary};
+use RpcKind::{BidiStream, ServerStream, Unary};
 
 const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
@@ -66,7 +66,7 @@ const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 
 /// All gRPC methods that clients can call, as (service, method, streaming type).
-pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
+pub(crate) const METHODS: [(&str, &str, RpcKind); 51] = [
     (KV, "Range", Unary),
     (KV, "RangeStream", ServerStream),
     (KV, "Put", Unary),
@@ -122,66 +122,66 @@ pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
 
 /// A gRPC method, as an index into [`METHODS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Method(usize);
+pub(crate) struct RpcMethod(usize);
 
-impl Method {
+impl RpcMethod {
     /// Looks up a method by name. Use it in constants, so that a method missing from [`METHODS`] is a compile error.
     ///
     /// # Panics
     /// Panics if [`METHODS`] does not contain the method.
-    pub(crate) const fn of(service: &str, method: &str) -> Method {
-        let mut at = 0;
-        while at < METHODS.len() {
-            if is_same(METHODS[at].0, service) && is_same(METHODS[at].1, method) {
-                return Method(at);
+    pub(crate) const fn of(service: &str, method: &str) -> RpcMethod {
+        let mut index = 0;
+        while index < METHODS.len() {
+            if const_str_eq(METHODS[index].0, service) && const_str_eq(METHODS[index].1, method) {
+                return RpcMethod(index);
             }
-            at += 1;
+            index += 1;
         }
         panic!("no row of the table has this method")
     }
 }
 
 /// Compares two strings in a const context, where `==` is not available.
-const fn is_same(one: &str, other: &str) -> bool {
+const fn const_str_eq(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
-    let mut at = 0;
-    while at < one.len() && at < other.len() && one[at] == other[at] {
-        at += 1;
+    let mut index = 0;
+    while index < one.len() && index < other.len() && one[index] == other[index] {
+        index += 1;
     }
-    at == one.len() && at == other.len()
+    index == one.len() && index == other.len()
 }
 
 /// Metrics of all gRPC calls from one member's clients.
 #[derive(Debug)]
-pub(crate) struct Calls {
+pub(crate) struct RpcMetrics {
     clock: Clock,
     /// Counters for each entry of [`METHODS`].
-    counts: Box<[Counts]>,
+    counts: Box<[RpcCounts]>,
     /// Latency histogram for each entry of [`METHODS`]; `None` if call timing is disabled.
-    times: Option<Box<[Histogram]>>,
+    latencies: Option<Box<[Histogram]>>,
 }
 
 #[derive(Debug, Default)]
-struct Counts {
+struct RpcCounts {
     started: Counter,
     /// Finished calls, indexed by status code.
     handled: [Counter; CODES.len()],
 }
 
-impl Calls {
-    pub(crate) fn new(clock: Clock, are_timed: bool) -> Calls {
+impl RpcMetrics {
+    pub(crate) fn new(clock: Clock, are_timed: bool) -> RpcMetrics {
         let rows = 0..METHODS.len();
-        Calls {
+        RpcMetrics {
             clock,
-            counts: rows.clone().map(|_| Counts::default()).collect(),
-            times: are_timed.then(|| rows.map(|_| Histogram::new(&CALL)).collect()),
+            counts: rows.clone().map(|_| RpcCounts::default()).collect(),
+            latencies: are_timed.then(|| rows.map(|_| Histogram::new(&CALL)).collect()),
         }
     }
 
     /// Counts the start of a call and returns a guard that records its end. `limit` is the client's timeout.
-    pub(crate) fn begin(self: &Arc<Self>, method: Method, limit: Option<Duration>) -> Handling {
+    pub(crate) fn begin(self: &Arc<Self>, method: RpcMethod, limit: Option<Duration>) -> RpcGuard {
         self.counts[method.0].started.add(1);
-        Handling {
+        RpcGuard {
             calls: Arc::clone(self),
             method,
             began: self.clock.mono(),
@@ -202,21 +202,21 @@ impl Calls {
     }
 
     /// Returns the latency histogram for each entry of [`METHODS`]. The iterator is empty if call timing is disabled.
-    pub(crate) fn times(&self) -> impl Iterator<Item = &Histogram> {
-        self.times.iter().flatten()
+    pub(crate) fn latencies(&self) -> impl Iterator<Item = &Histogram> {
+        self.latencies.iter().flatten()
     }
 }
 
 /// Guard for a gRPC call in progress. If it is dropped before the call ends, the call counts as cancelled or timed out.
-pub(crate) struct Handling {
-    calls: Arc<Calls>,
-    method: Method,
+pub(crate) struct RpcGuard {
+    calls: Arc<RpcMetrics>,
+    method: RpcMethod,
     began: Duration,
     limit: Option<Duration>,
     is_ended: bool,
 }
 
-impl Handling {
+impl RpcGuard {
     /// Records that the call ended with this gRPC status code.
     pub(crate) fn end(&mut self, code: i32) {
         let code = usize::try_from(code).ok();
@@ -229,7 +229,7 @@ impl Handling {
         }
         let row = self.method.0;
         self.calls.counts[row].handled[code].add(1);
-        if let Some(times) = &self.calls.times {
+        if let Some(times) = &self.calls.latencies {
             times[row].observe(self.elapsed());
         }
     }
@@ -239,7 +239,7 @@ impl Handling {
     }
 }
 
-impl Drop for Handling {
+impl Drop for RpcGuard {
     fn drop(&mut self) {
         if self.is_ended {
             return;
@@ -259,7 +259,7 @@ mod tests {
     use prost_reflect::DescriptorPool;
 
     #[test]
-    fn every_call_of_the_protocol_has_its_row() {
+    fn methods_table_lists_every_rpc_of_the_protocol() {
         let services = include_bytes!("../pb/services.bin");
         let services = DescriptorPool::decode(services.as_slice()).unwrap();
         let mut expected = Vec::new();
@@ -287,16 +287,16 @@ mod tests {
         assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 
-    fn handled(calls: &Calls, method: Method) -> Vec<(&'static str, u64)> {
+    fn handled(calls: &RpcMetrics, method: RpcMethod) -> Vec<(&'static str, u64)> {
         let counts = calls.handled().nth(method.0).unwrap();
         let counts = CODES.into_iter().zip(counts);
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
     #[test]
-    fn a_call_ends_once_and_with_a_code() {
-        const PUT: Method = Method::of("etcdserverpb.KV", "Put");
-        let calls = Arc::new(Calls::new(Clock::system(), true));
+    fn each_call_is_counted_once_under_its_status_code() {
+        const PUT: RpcMethod = RpcMethod::of("etcdserverpb.KV", "Put");
+        let calls = Arc::new(RpcMetrics::new(Clock::system(), true));
         calls.begin(PUT, None).end(0);
         calls.begin(PUT, None).end(16);
         calls.begin(PUT, None).end(99);
@@ -312,7 +312,7 @@ mod tests {
         ];
         assert_eq!(handled(&calls, PUT), expected);
         assert_eq!(calls.started().nth(PUT.0), Some(6));
-        assert_eq!(calls.times().nth(PUT.0).map(Histogram::count), Some(6));
+        assert_eq!(calls.latencies().nth(PUT.0).map(Histogram::count), Some(6));
         assert_eq!(calls.started().sum::<u64>(), 6);
     }
 }

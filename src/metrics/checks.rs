@@ -17,23 +17,23 @@ pub(crate) struct HealthChecks {
 pub(crate) struct CheckResults {
     pub(crate) successes: Counter,
     pub(crate) failures: Counter,
-    was_well: AtomicBool,
+    was_healthy: AtomicBool,
 }
 
 impl CheckResults {
-    pub(crate) fn add(&self, is_well: bool) {
-        let counter = if is_well {
+    pub(crate) fn add(&self, is_healthy: bool) {
+        let counter = if is_healthy {
             &self.successes
         } else {
             &self.failures
         };
         counter.add(1);
-        self.was_well.store(is_well, Ordering::Relaxed);
+        self.was_healthy.store(is_healthy, Ordering::Relaxed);
     }
 
     /// Returns the latest result, or `None` if the check has never run.
     pub(crate) fn last(&self) -> Option<bool> {
-        let is_asked = self.successes.get() + self.failures.get() > 0;
-        is_asked.then(|| self.was_well.load(Ordering::Relaxed))
+        let has_run = self.successes.get() + self.failures.get() > 0;
+        has_run.then(|| self.was_healthy.load(Ordering::Relaxed))
     }
 }

@@ -3,10 +3,10 @@
 
 use super::Counter;
 use super::v2::V2Counts;
-use crate::state::{Applied, Op, Response, TxnOpResponse, TxnResponse, Write};
+use crate::state::{AppliedEntry, Op, Response, TxnOpResponse, TxnResponse, Write};
 
 #[derive(Debug, Default)]
-pub(crate) struct Entries {
+pub(crate) struct OperationMetrics {
     pub(crate) ranges: Counter,
     pub(crate) puts: Counter,
     pub(crate) deletions: Counter,
@@ -22,16 +22,16 @@ pub(crate) struct Entries {
     pub(crate) v2: V2Counts,
 }
 
-impl Entries {
+impl OperationMetrics {
     /// Counts an applied entry. `is_own` returns whether this member proposed it.
-    pub(crate) fn applied(&self, op: &Op, applied: &Applied, is_own: impl FnOnce() -> bool) {
+    pub(crate) fn applied(&self, op: &Op, applied: &AppliedEntry, is_own: impl FnOnce() -> bool) {
         if let Op::V2(command) = op {
             return self.v2.applied(&command.op, applied);
         }
         match &applied.result {
             Ok(Response::Put(_)) => self.puts.add(1),
             Ok(Response::DeleteRange(_)) => self.deletions.add(1),
-            Ok(Response::Txn(done)) => self.transaction(done),
+            Ok(Response::Txn(txn)) => self.transaction(txn),
             Ok(Response::LeaseGranted(_)) => self.leases_granted.add(1),
             Ok(Response::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
             Ok(Response::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
@@ -49,10 +49,10 @@ impl Entries {
     }
 
     /// Counts the operations of a transaction that ran in a log entry or, if read-only, on a view.
-    pub(crate) fn transaction(&self, done: &TxnResponse) {
-        let mut operations = Operations::default();
-        operations.count(done);
-        let Operations {
+    pub(crate) fn transaction(&self, txn: &TxnResponse) {
+        let mut operations = TxnOpCounts::default();
+        operations.count(txn);
+        let TxnOpCounts {
             ranges,
             puts,
             deletions,
@@ -67,15 +67,15 @@ impl Entries {
 }
 
 #[derive(Default)]
-struct Operations {
+struct TxnOpCounts {
     ranges: u64,
     puts: u64,
     deletions: u64,
 }
 
-impl Operations {
-    fn count(&mut self, done: &TxnResponse) {
-        for response in &done.responses {
+impl TxnOpCounts {
+    fn count(&mut self, txn: &TxnResponse) {
+        for response in &txn.responses {
             match response {
                 TxnOpResponse::Range(_) => self.ranges += 1,
                 TxnOpResponse::Put(_) => self.puts += 1,

@@ -58,8 +58,8 @@ impl Histogram {
 
     /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
-        let fits = self.bounds.iter().position(|bound| time <= *bound);
-        self.counts[fits.unwrap_or(self.bounds.len())].add(1);
+        let bucket = self.bounds.iter().position(|bound| time <= *bound);
+        self.counts[bucket.unwrap_or(self.bounds.len())].add(1);
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.sum_nanos.add(nanos);
     }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_belongs_to_its_bucket() {
+    fn bucket_upper_bound_is_inclusive() {
         let histogram = Histogram::new(&CALL);
         for millis in [5, 6, 10_000, 10_001] {
             histogram.observe(Duration::from_millis(millis));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_double() {
+    fn exponential_buckets_end_at_expected_bounds() {
         assert_eq!(DISK[13], Duration::from_millis(8_192));
         assert_eq!(ROUND_TRIP[15], Duration::from_micros(3_276_800));
         assert_eq!(SNAPSHOT[9], Duration::from_millis(51_200));

@@ -6,30 +6,30 @@ use std::time::Duration;
 
 /// Running latency statistics. All values are stored in microseconds.
 #[derive(Debug)]
-pub(crate) struct Latency {
+pub(crate) struct LatencyStats {
     count: Counter,
     sum: Counter,
     /// Sum of the squared samples.
     squares: Counter,
     last: AtomicU64,
-    least: AtomicU64,
-    most: Counter,
+    min: AtomicU64,
+    max: Counter,
 }
 
-impl Default for Latency {
-    fn default() -> Latency {
-        Latency {
+impl Default for LatencyStats {
+    fn default() -> LatencyStats {
+        LatencyStats {
             count: Counter::default(),
             sum: Counter::default(),
             squares: Counter::default(),
             last: AtomicU64::new(0),
-            least: AtomicU64::new(u64::MAX),
-            most: Counter::default(),
+            min: AtomicU64::new(u64::MAX),
+            max: Counter::default(),
         }
     }
 }
 
-impl Latency {
+impl LatencyStats {
     /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
@@ -37,8 +37,8 @@ impl Latency {
         self.sum.add(micros);
         self.squares.add(micros.saturating_mul(micros));
         self.last.store(micros, Ordering::Relaxed);
-        self.least.fetch_min(micros, Ordering::Relaxed);
-        self.most.raise_to(micros);
+        self.min.fetch_min(micros, Ordering::Relaxed);
+        self.max.raise_to(micros);
     }
 
     /// Returns the number of samples.
@@ -47,17 +47,17 @@ impl Latency {
     }
 
     /// Returns the statistics in milliseconds, with etcd's field names. All values are 0 until the first sample.
-    pub(crate) fn numbers(&self) -> [(&'static str, f64); 5] {
+    pub(crate) fn named_values(&self) -> [(&'static str, f64); 5] {
         let count = self.count.get().max(1) as f64;
         let average = self.sum.get() as f64 / count;
-        let spread = self.squares.get() as f64 / count - average * average;
-        let least = self.least.load(Ordering::Relaxed).min(self.most.get());
+        let variance = self.squares.get() as f64 / count - average * average;
+        let least = self.min.load(Ordering::Relaxed).min(self.max.get());
         [
             ("current", self.last.load(Ordering::Relaxed) as f64),
             ("average", average),
-            ("standardDeviation", spread.max(0.0).sqrt()),
+            ("standardDeviation", variance.max(0.0).sqrt()),
             ("minimum", least as f64),
-            ("maximum", self.most.get() as f64),
+            ("maximum", self.max.get() as f64),
         ]
         .map(|(name, micros)| (name, micros / 1000.0))
     }
@@ -68,13 +68,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_summed_up() {
-        let latency = Latency::default();
-        assert_eq!(latency.numbers().map(|(_, millis)| millis), [0.0; 5]);
+    fn statistics_match_recorded_samples() {
+        let latency = LatencyStats::default();
+        assert_eq!(latency.named_values().map(|(_, millis)| millis), [0.0; 5]);
         for millis in [2, 8, 2, 8, 5] {
             latency.observe(Duration::from_millis(millis));
         }
-        let [current, average, deviation, least, most] = latency.numbers().map(|(_, it)| it);
+        let [current, average, deviation, least, most] =
+            latency.named_values().map(|(_, value)| value);
         assert_eq!([current, average, least, most], [5.0, 5.0, 2.0, 8.0]);
         assert!((deviation - 7.2_f64.sqrt()).abs() < 1e-9, "{deviation}");
     }

@@ -1,8 +1,8 @@
 //! Metrics of the node: raft, disk, applied entries and watches.
 
-use super::entries::Entries;
+use super::entries::OperationMetrics;
 use super::histogram::{DISK, SNAPSHOT};
-use super::peers::Peers;
+use super::peers::PeerMetricsRegistry;
 use super::{Counter, Histogram};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
@@ -20,7 +20,7 @@ pub(crate) struct MemberMetrics {
     pub(crate) leader_since: AtomicI64,
     /// Raft's commit index.
     pub(crate) committed: Counter,
-    pub(crate) proposals: Proposals,
+    pub(crate) proposals: ProposalMetrics,
     /// Number of entry batches that were slow to apply.
     pub(crate) slow_applies: Counter,
     /// Number of ReadIndex requests that were retried after a timeout.
@@ -29,10 +29,10 @@ pub(crate) struct MemberMetrics {
     pub(crate) failed_reads: Counter,
     /// Number of heartbeats dropped because the send queue to a follower was full.
     pub(crate) lost_heartbeats: Counter,
-    pub(crate) entries: Entries,
+    pub(crate) entries: OperationMetrics,
     /// Number of events sent to watches.
     pub(crate) events: Counter,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerMetricsRegistry,
 }
 
 impl Default for MemberMetrics {
@@ -44,30 +44,30 @@ impl Default for MemberMetrics {
             leader_changes: Counter::default(),
             leader_since: AtomicI64::new(0),
             committed: Counter::default(),
-            proposals: Proposals::default(),
+            proposals: ProposalMetrics::default(),
             slow_applies: Counter::default(),
             slow_reads: Counter::default(),
             failed_reads: Counter::default(),
             lost_heartbeats: Counter::default(),
-            entries: Entries::default(),
+            entries: OperationMetrics::default(),
             events: Counter::default(),
-            peers: Peers::default(),
+            peers: PeerMetricsRegistry::default(),
         }
     }
 }
 
 /// Counters of the proposals made through this member.
 #[derive(Debug, Default)]
-pub(crate) struct Proposals {
+pub(crate) struct ProposalMetrics {
     pending: AtomicU64,
     failed: Counter,
 }
 
-impl Proposals {
+impl ProposalMetrics {
     /// Counts a proposal as pending until the returned guard is dropped.
-    pub(crate) fn begin(&self) -> Pending<'_> {
+    pub(crate) fn begin(&self) -> PendingProposalGuard<'_> {
         self.pending.fetch_add(1, Ordering::Relaxed);
-        Pending {
+        PendingProposalGuard {
             proposals: self,
             is_answered: false,
         }
@@ -86,18 +86,18 @@ impl Proposals {
 
 /// Guard for a pending proposal. If it is dropped without an answer, the caller has given up and the proposal counts as
 /// failed.
-pub(crate) struct Pending<'m> {
-    proposals: &'m Proposals,
+pub(crate) struct PendingProposalGuard<'m> {
+    proposals: &'m ProposalMetrics,
     is_answered: bool,
 }
 
-impl Pending<'_> {
+impl PendingProposalGuard<'_> {
     pub(crate) fn answered(mut self) {
         self.is_answered = true;
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for PendingProposalGuard<'_> {
     fn drop(&mut self) {
         self.proposals.pending.fetch_sub(1, Ordering::Relaxed);
         if !self.is_answered {
@@ -108,11 +108,11 @@ impl Drop for Pending<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::Proposals;
+    use super::ProposalMetrics;
 
     #[test]
-    fn a_proposal_without_an_answer_has_failed() {
-        let proposals = Proposals::default();
+    fn proposal_dropped_without_answer_counts_as_failed() {
+        let proposals = ProposalMetrics::default();
         let (one, other) = (proposals.begin(), proposals.begin());
         assert_eq!((proposals.pending(), proposals.failed()), (2, 0));
         one.answered();

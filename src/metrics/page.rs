@@ -22,9 +22,9 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
 
 /// The metrics returned for one scrape.
 #[derive(Default)]
-pub(crate) struct Page(Vec<MetricFamily>);
+pub(crate) struct MetricsPage(Vec<MetricFamily>);
 
-impl Page {
+impl MetricsPage {
     /// Adds a counter, which only increases until the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
         self.counters(name, help, [(Labels::new(), value)]);
@@ -33,7 +33,7 @@ impl Page {
     /// Adds a counter that measures time, in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
-        let metric = counted(Labels::new(), seconds(value));
+        let metric = counter_metric(Labels::new(), seconds(value));
         self.add(name, help, MetricType::COUNTER, vec![metric]);
     }
 
@@ -45,7 +45,7 @@ impl Page {
         values: impl IntoIterator<Item = (Labels, u64)>,
     ) {
         let values = values.into_iter();
-        let metrics = values.map(|(labels, value)| counted(labels, value as f64));
+        let metrics = values.map(|(labels, value)| counter_metric(labels, value as f64));
         self.add(name, help, MetricType::COUNTER, metrics.collect());
     }
 
@@ -80,7 +80,7 @@ impl Page {
     ) {
         let metrics = histograms.into_iter().map(|(labels, histogram)| {
             let mut metric = Metric::from_label(labels);
-            metric.set_histogram(encoded(histogram));
+            metric.set_histogram(encode_histogram(histogram));
             metric
         });
         self.add(name, help, MetricType::HISTOGRAM, metrics.collect());
@@ -108,7 +108,7 @@ impl Page {
     }
 }
 
-fn counted(labels: Labels, value: f64) -> Metric {
+fn counter_metric(labels: Labels, value: f64) -> Metric {
     let mut counter = proto::Counter::default();
     counter.set_value(value);
     let mut metric = Metric::from_label(labels);
@@ -116,7 +116,7 @@ fn counted(labels: Labels, value: f64) -> Metric {
     metric
 }
 
-fn encoded(histogram: &Histogram) -> proto::Histogram {
+fn encode_histogram(histogram: &Histogram) -> proto::Histogram {
     let buckets: Vec<_> = histogram
         .cumulative()
         .map(|(bound, count)| {
@@ -146,8 +146,8 @@ mod tests {
     use crate::metrics::histogram::CALL;
 
     #[test]
-    fn names_are_left_as_they_are() {
-        let mut page = Page::default();
+    fn metric_names_are_written_unchanged() {
+        let mut page = MetricsPage::default();
         page.gauge("x_applied_total", "Applied.", 7.0);
         page.counter("x_health_success", "Good checks.", 2);
         page.gauges("x_nothing", "Nothing.", []);
@@ -159,10 +159,10 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_written_as_etcd_writes_them() {
+    fn bucket_bounds_are_formatted_as_in_etcd() {
         let histogram = Histogram::new(&CALL);
         histogram.observe(Duration::from_millis(2_000));
-        let mut page = Page::default();
+        let mut page = MetricsPage::default();
         page.histograms("x_seconds", "X.", [(Labels::new(), &histogram)]);
         let text = page.text();
         for line in [

@@ -1,7 +1,7 @@
 //! Metrics of the traffic to and from each peer.
 
 use super::histogram::ROUND_TRIP;
-use super::latency::Latency;
+use super::latency::LatencyStats;
 use super::{Counter, Histogram};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ pub(crate) struct PeerMetrics {
     /// Round-trip times from a heartbeat to its response.
     pub(crate) round_trips: Histogram,
     /// Statistics of the heartbeat round-trip times, for the v2 API.
-    pub(crate) latency: Latency,
+    pub(crate) latency: LatencyStats,
     /// Number of append messages sent to the peer, including empty probes.
     pub(crate) appends_sent: Counter,
     /// Number of append messages received from the peer, including empty probes.
@@ -34,7 +34,7 @@ impl PeerMetrics {
             received: Counter::default(),
             lost: Counter::default(),
             round_trips: Histogram::new(&ROUND_TRIP),
-            latency: Latency::default(),
+            latency: LatencyStats::default(),
             appends_sent: Counter::default(),
             appends_received: Counter::default(),
             is_connected: AtomicBool::new(false),
@@ -54,23 +54,23 @@ impl PeerMetrics {
 
 /// Metrics of every peer that this member has a link to, by id. Callers look a peer up once and keep the `Arc`.
 #[derive(Debug, Default)]
-pub(crate) struct Peers(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
+pub(crate) struct PeerMetricsRegistry(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 
-impl Peers {
+impl PeerMetricsRegistry {
     /// Returns the metrics of peer `id`, creating them if necessary.
-    pub(crate) fn meet(&self, id: u64) -> Arc<PeerMetrics> {
+    pub(crate) fn register(&self, id: u64) -> Arc<PeerMetrics> {
         let mut peers = self.peers();
         let peer = peers.entry(id);
         Arc::clone(peer.or_insert_with(|| Arc::new(PeerMetrics::new())))
     }
 
     /// Returns the metrics of peer `id` if it is registered. Unknown senders must not create new series.
-    pub(crate) fn known(&self, id: u64) -> Option<Arc<PeerMetrics>> {
+    pub(crate) fn get(&self, id: u64) -> Option<Arc<PeerMetrics>> {
         self.peers().get(&id).cloned()
     }
 
     /// Removes the metrics of every peer for which `is_known` returns false.
-    pub(crate) fn keep(&self, is_known: impl Fn(u64) -> bool) {
+    pub(crate) fn retain(&self, is_known: impl Fn(u64) -> bool) {
         self.peers().retain(|id, _| is_known(*id));
     }
 

@@ -2,30 +2,30 @@
 //! reads and watches on the member that serves them.
 
 use super::Counter;
-use crate::state::v2::{Action, Done, Op, Refusal, Row};
-use crate::state::{Applied, Response, Write};
+use crate::state::v2::{Action, Op, Row, V2Rejection, V2Response};
+use crate::state::{AppliedEntry, Response, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
 pub(crate) struct V2Counts {
-    pub(crate) reads: Outcomes,
+    pub(crate) reads: OutcomeCounts,
     /// Outcomes of writes, in the order of `CHANGES`.
-    changes: [Outcomes; 6],
+    changes: [OutcomeCounts; 6],
     expired: Counter,
     watches: AtomicU64,
 }
 
 /// Success and failure counts of one kind of v2 operation.
 #[derive(Debug, Default)]
-pub(crate) struct Outcomes {
-    done: Counter,
+pub(crate) struct OutcomeCounts {
+    succeeded: Counter,
     failed: Counter,
 }
 
-impl Outcomes {
-    pub(crate) fn count(&self, is_done: bool) {
-        match is_done {
-            true => self.done.add(1),
+impl OutcomeCounts {
+    pub(crate) fn count(&self, succeeded: bool) {
+        match succeeded {
+            true => self.succeeded.add(1),
             false => self.failed.add(1),
         }
     }
@@ -43,19 +43,19 @@ const CHANGES: [(Action, &str); 6] = [
 
 impl V2Counts {
     /// Counts an applied v2 entry.
-    pub(super) fn applied(&self, op: &Op, applied: &Applied) {
+    pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
             (Op::Write(write), Ok(Response::V2(result))) => self.changed(write.action(), result),
             (Op::Expire(_), _) => {
-                let has_told = |write: &&Write| matches!(write, Write::V2(Row::Event(_, Some(_))));
-                let expired = applied.writes.iter().filter(has_told).count();
+                let is_event = |write: &&Write| matches!(write, Write::V2(Row::Event(_, Some(_))));
+                let expired = applied.writes.iter().filter(is_event).count();
                 self.expired.add(expired as u64);
             }
             _ => {}
         }
     }
 
-    fn changed(&self, action: Action, result: &Result<Done, Refusal>) {
+    fn changed(&self, action: Action, result: &Result<V2Response, V2Rejection>) {
         let kinds = CHANGES.iter().zip(&self.changes);
         let mut found = kinds.filter(|((kind, _), _)| *kind == action);
         if let Some((_, outcomes)) = found.next() {
@@ -64,7 +64,7 @@ impl V2Counts {
     }
 
     /// Counts a newly opened watch.
-    pub(crate) fn watch(&self) {
+    pub(crate) fn watch_opened(&self) {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -74,12 +74,12 @@ impl V2Counts {
     }
 
     /// Returns all counters with etcd's field names.
-    pub(crate) fn numbers(&self) -> Vec<(String, u64)> {
+    pub(crate) fn named_values(&self) -> Vec<(String, u64)> {
         let names = CHANGES.iter().map(|(_, name)| *name);
         let all = names.zip(&self.changes).chain([("gets", &self.reads)]);
         let outcomes = all.flat_map(|(name, outcomes)| {
             [
-                (format!("{name}Success"), outcomes.done.get()),
+                (format!("{name}Success"), outcomes.succeeded.get()),
                 (format!("{name}Fail"), outcomes.failed.get()),
             ]
         });

@@ -1,20 +1,20 @@
 //! Carries out a raft `Ready` on the state and the store: installs a snapshot, applies committed entries and appends
 //! new ones.
 
-use super::Outcome;
+use super::ProposalOutcome;
 use super::conf_change::{command_in, conf_change};
 use super::digests::Digests;
 use super::failure::MemberError;
-use super::log::Log;
-use super::proposal::{Answer, Proposals};
+use super::log::RaftLogStore;
+use super::proposal::{ProposalReply, ProposalTracker};
 use super::versions::check_readable;
-use super::watch::Happened;
+use super::watch::EntryEffects;
 use crate::metrics::MemberMetrics;
-use crate::observer::{Observed, Observer};
+use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking};
 use crate::state::{Caller, Command, Event, Image, LeaseRecord, Op, State, Version, Write};
-use crate::storage::{Commits, Durability, Rebuilt, Storage, StorageError};
+use crate::storage::{CommitCounter, DefragmentedStore, Durability, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
@@ -31,17 +31,17 @@ const TRUNCATION_STEP: u64 = 250;
 
 /// Results of applying a batch or installing a snapshot. They take effect when the event loop publishes the new view.
 #[derive(Default)]
-pub(super) struct Done {
+pub(super) struct ApplyResults {
     /// Whether an entry was applied or a snapshot was installed.
     pub(super) applied: bool,
     /// Whether every applied entry was rejected. Only a planted bug reads this field.
-    all_refused: bool,
+    planted_all_rejected: bool,
     /// Whether the first entry of a new term was applied.
     pub(super) term_began: bool,
     /// Whether a snapshot was installed.
     pub(super) installed: bool,
     /// Effects of each applied entry, for watches.
-    pub(super) happened: Vec<Happened>,
+    pub(super) effects: Vec<EntryEffects>,
     /// New record of each changed lease, by id; `None` for a deleted lease.
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
     /// Accepted membership changes that must be passed to raft.
@@ -51,16 +51,16 @@ pub(super) struct Done {
     /// Whether any member record has changed.
     pub(super) members_changed: bool,
     /// Reply channel and outcome for each waiting proposal.
-    pub(super) answers: Vec<(oneshot::Sender<Answer>, Outcome)>,
+    pub(super) answers: Vec<(oneshot::Sender<ProposalReply>, ProposalOutcome)>,
 }
 
-impl Done {
+impl ApplyResults {
     /// Returns results that publish the unchanged state in a new view, which releases the data pinned by the previous
     /// view.
-    pub(super) fn nothing_new() -> Done {
-        Done {
+    pub(super) fn republish() -> ApplyResults {
+        ApplyResults {
             applied: true,
-            ..Done::default()
+            ..ApplyResults::default()
         }
     }
 }
@@ -69,7 +69,7 @@ impl Done {
 pub(super) struct Applier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
-    pub(super) commits: Commits,
+    pub(super) commits: CommitCounter,
     pub(super) state: State,
     /// This member's version.
     pub(super) version: Version,
@@ -87,10 +87,10 @@ impl Applier {
         &mut self,
         snapshot: &SnapshotMetadata,
         hard_state: Option<HardState>,
-        log: &mut Log,
-        proposals: &mut Proposals,
+        log: &mut RaftLogStore,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<Done, MemberError> {
+    ) -> Result<ApplyResults, MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(snapshot.index);
         let (image, number) = self.commit(|| {
@@ -102,14 +102,14 @@ impl Applier {
         self.await_disk(number).await?;
         log.set_hard_state(hard_state);
         log.installed(snapshot);
-        proposals.overtaken();
+        proposals.fail_sent_after_snapshot();
         self.restore(image, observer)?;
-        Ok(Done {
+        Ok(ApplyResults {
             applied: true,
             installed: true,
             members_changed: true,
             term_began: true,
-            ..Done::default()
+            ..ApplyResults::default()
         })
     }
 
@@ -121,65 +121,69 @@ impl Applier {
     pub(super) fn apply(
         &mut self,
         committed: &[Entry],
-        log: &mut Log,
-        proposals: &mut Proposals,
+        log: &mut RaftLogStore,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<Done, MemberError> {
+    ) -> Result<ApplyResults, MemberError> {
         let Some(last) = committed.last() else {
-            return Ok(Done::default());
+            return Ok(ApplyResults::default());
         };
-        let began = self.clock.mono();
+        let started = self.clock.mono();
         let stored_index = self.state.meta().applied_index;
-        let mut done = Done {
+        let mut results = ApplyResults {
             applied: true,
-            all_refused: true,
-            ..Done::default()
+            planted_all_rejected: true,
+            ..ApplyResults::default()
         };
         for entry in committed {
-            self.apply_one(entry, &mut done, proposals, observer)?;
+            self.apply_one(entry, &mut results, proposals, observer)?;
         }
         let mut hard_state = log.hard_state().clone();
         // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
         let mut meta = self.state.meta();
-        if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(changes_auth) {
+        if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
             meta.applied_index = stored_index;
         }
-        let is_stored = !(planted(Bug::DeniedEntrySkipsIndex) && done.all_refused);
+        let is_stored = !(planted(Bug::DeniedEntrySkipsIndex) && results.planted_all_rejected);
         let applied = self.clock.mono();
-        if blocking(|| self.storage.applied(is_stored.then_some(meta), &hard_state))? {
+        if blocking(|| {
+            self.storage
+                .buffer_applied_state(is_stored.then_some(meta), &hard_state)
+        })? {
             self.metrics.store_commits.observe(self.since(applied));
         }
-        if self.since(began) > SLOW_APPLY {
+        if self.since(started) > SLOW_APPLY {
             self.metrics.slow_applies.add(1);
         }
         log.set_hard_state(hard_state);
         let limit = TRUNCATION_STEP + 2 * committed.len() as u64;
-        self.truncate(!done.conf_changes.is_empty(), limit, log, observer)?;
-        Ok(done)
+        self.truncate(!results.conf_changes.is_empty(), limit, log, observer)?;
+        Ok(results)
     }
 
     /// Removes up to `limit` entries from the start of the log if enough entries have been applied, or if the
-    /// membership has changed (`grown`).
+    /// membership has changed (`members_changed`).
     fn truncate(
         &self,
-        grown: bool,
+        members_changed: bool,
         limit: u64,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        let Some((gone, term)) = log.truncation_step(self.state.meta().applied_index, grown, limit)
+        let Some((removed, term)) =
+            log.truncation_step(self.state.meta().applied_index, members_changed, limit)
         else {
             return Ok(());
         };
-        let first_index = gone.end;
+        let first_index = removed.end;
         self.commit(|| {
             let transaction = self.storage.begin(Durability::Deferred)?;
-            transaction.tables().truncate(gone, term)?;
+            transaction.tables().truncate(removed, term)?;
             transaction.commit()
         })?;
         log.truncated(first_index);
-        observer.observe(Observed::Truncated { first_index });
+        observer.observe(ObservedEvent::Truncated { first_index });
         Ok(())
     }
 
@@ -188,13 +192,13 @@ impl Applier {
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
-    pub(super) async fn let_go(
+    pub(super) async fn truncate_and_sync(
         &self,
         index: u64,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        log.outlive(index);
+        log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
         self.await_disk(number).await
@@ -210,20 +214,20 @@ impl Applier {
         entries: Vec<Entry>,
         hard_state: Option<HardState>,
         must_sync: bool,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(log.hard_state().commit);
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
-            let began = self.clock.mono();
+            let started = self.clock.mono();
             let (number, is_journaled) = self.store(&entries, &hard_state, log, observer)?;
             self.await_disk(number).await?;
-            let times = match is_journaled {
+            let histogram = match is_journaled {
                 true => &self.metrics.journal_syncs,
                 false => &self.metrics.store_commits,
             };
-            times.observe(self.since(began));
+            histogram.observe(self.since(started));
         }
         // A change of the commit index alone is not stored here. It is only useful together with the effects of the
         // entries that it commits.
@@ -239,7 +243,7 @@ impl Applier {
         &self,
         entries: &[Entry],
         hard_state: &HardState,
-        log: &Log,
+        log: &RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(u64, bool), MemberError> {
         if log.is_continued_by(entries)
@@ -255,7 +259,7 @@ impl Applier {
         drop(tables);
         let number = blocking(|| transaction.commit())?;
         if let Some(first) = left_over {
-            observer.observe(Observed::TailRemoved { first, last });
+            observer.observe(ObservedEvent::TailRemoved { first, last });
         }
         Ok((number, false))
     }
@@ -292,7 +296,9 @@ impl Applier {
     /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
         if planted(Bug::DefragmentStoresIndexOnly) {
-            return self.await_disk(self.storage.sync_without_writes()?).await;
+            return self
+                .await_disk(self.storage.planted_sync_without_writes()?)
+                .await;
         }
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
         self.await_disk(number).await
@@ -305,7 +311,7 @@ impl Applier {
     /// Every error is fatal: the member must stop.
     pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
         let before = self.storage.size_bytes();
-        let rebuilt = match blocking(|| self.build_anew()) {
+        let rebuilt = match blocking(|| self.copy_to_new_file()) {
             Ok(rebuilt) => rebuilt,
             Err(cause) => {
                 tracing::error!(%cause, "the store cannot be built anew, and stays as it is");
@@ -315,15 +321,18 @@ impl Applier {
         };
         self.disk.replace().map_err(MemberError::Disk)?;
         self.disk.barrier().await.map_err(MemberError::Disk)?;
-        self.storage.go_on_in(rebuilt);
+        self.storage.switch_to(rebuilt);
         let after = self.storage.size_bytes();
         tracing::info!(before, after, "built the store anew; sizes in bytes");
         Ok(true)
     }
 
-    fn build_anew(&self) -> Result<Rebuilt, String> {
-        let second = self.disk.second().map_err(|cause| cause.to_string())?;
-        let rebuilt = self.storage.rebuild(second);
+    fn copy_to_new_file(&self) -> Result<DefragmentedStore, String> {
+        let second = self
+            .disk
+            .open_replacement()
+            .map_err(|cause| cause.to_string())?;
+        let rebuilt = self.storage.defragment_into(second);
         rebuilt.map_err(|cause| cause.to_string())
     }
 
@@ -332,14 +341,14 @@ impl Applier {
         &self,
         transaction: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        let began = self.clock.mono();
-        let done = blocking(transaction)?;
-        self.metrics.store_commits.observe(self.since(began));
-        Ok(done)
+        let started = self.clock.mono();
+        let result = blocking(transaction)?;
+        self.metrics.store_commits.observe(self.since(started));
+        Ok(result)
     }
 
-    fn since(&self, began: Duration) -> Duration {
-        self.clock.mono().saturating_sub(began)
+    fn since(&self, started: Duration) -> Duration {
+        self.clock.mono().saturating_sub(started)
     }
 
     /// Waits until the synced transaction `number` is durable.
@@ -348,7 +357,7 @@ impl Applier {
             return Ok(());
         }
         self.disk.barrier().await.map_err(MemberError::Disk)?;
-        self.commits.note(number).map_err(MemberError::Disk)
+        self.commits.record(number).map_err(MemberError::Disk)
     }
 
     /// Replaces the in-memory state with the state of the installed snapshot.
@@ -356,15 +365,15 @@ impl Applier {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
         if planted(Bug::PermCacheStaleAfterSnapshotA) {
-            self.state.keep_rights_of(&before);
+            self.state.planted_keep_stale_permissions(&before);
         }
         if planted(Bug::PermCacheStaleAfterSnapshotB) {
-            self.state.forget_rights();
+            self.state.planted_clear_permissions();
         }
         let meta = self.state.meta();
         self.digests.installed(&meta);
         tracing::info!(index = meta.applied_index, "installed a snapshot");
-        observer.observe(Observed::Installed { meta });
+        observer.observe(ObservedEvent::Installed { meta });
         self.compare_derived(observer)
     }
 
@@ -375,10 +384,10 @@ impl Applier {
     /// Returns an error if the store cannot be written or read.
     pub(super) fn compare_derived(&self, observer: &dyn Observer) -> Result<(), MemberError> {
         if cfg!(simulated) {
-            self.storage.store_ahead()?;
+            self.storage.flush_write_buffer()?;
             let equal = State::restore(self.storage.image()?) == self.state;
             let index = self.state.meta().applied_index;
-            observer.observe(Observed::Compared { index, equal });
+            observer.observe(ObservedEvent::Compared { index, equal });
         }
         Ok(())
     }
@@ -399,14 +408,14 @@ impl Applier {
     fn apply_one(
         &mut self,
         entry: &Entry,
-        done: &mut Done,
-        proposals: &mut Proposals,
+        results: &mut ApplyResults,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         let (index, term) = (entry.index, entry.term);
         if term > self.state.meta().applied_term {
             proposals.term_began(term);
-            done.term_began = true;
+            results.term_began = true;
         }
         let command = command_in(entry);
         let mut command = command.map_err(|cause| MemberError::Entry { index, cause })?;
@@ -414,50 +423,50 @@ impl Applier {
             self.check_version(index, command)?;
         }
         if planted(Bug::InternalOpIdentityMixed) {
-            mix_identity(command.as_mut(), proposals);
+            planted_anonymise_foreign_lease_expiry(command.as_mut(), proposals);
         }
         let observed = command.clone();
         let values = self.storage.reader()?;
         let mut applied = self.state.apply(index, term, command, &values)?;
         let meta = self.state.meta();
         self.digests.applied(&meta);
-        done.all_refused &= applied.result.is_err();
-        self.storage.wrote(&applied.writes);
+        results.planted_all_rejected &= applied.result.is_err();
+        self.storage.buffer_writes(&applied.writes);
         if let Some(command) = &observed {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
         }
-        done.leases.extend(leases_in(&applied.writes));
+        results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
-        done.members_changed |= writes.any(|write| matches!(write, Write::Member(..)));
+        results.members_changed |= writes.any(|write| matches!(write, Write::Member(..)));
         // A rejected membership change is never passed to raft.
         let change = observed
             .as_ref()
             .and_then(|command| conf_change(&command.op));
-        done.members_decided |= change.is_some();
+        results.members_decided |= change.is_some();
         if applied.result.is_ok() || planted(Bug::RefusedChangeReachesRaft) {
-            done.conf_changes.extend(change);
+            results.conf_changes.extend(change);
         }
-        observer.observe(Observed::Applied {
+        observer.observe(ObservedEvent::Applied {
             term,
             command: observed.as_ref(),
             applied: &applied,
             meta,
         });
         let auth_changed = applied.events.contains(&Event::AuthChanged);
-        done.happened.push(Happened {
+        results.effects.push(EntryEffects {
             writes: std::mem::take(&mut applied.writes),
             auth: auth_changed.then(|| self.state.clone()),
         });
         if let Some(answer) = observed.and_then(|command| proposals.applied(command.request_id)) {
             let (revision, result) = (applied.revision, applied.result);
-            let outcome = Outcome {
+            let outcome = ProposalOutcome {
                 index,
                 term,
                 revision,
                 result,
             };
-            done.answers.push((answer, outcome));
+            results.answers.push((answer, outcome));
         }
         Ok(())
     }
@@ -471,7 +480,10 @@ fn leases_in(writes: &[Write]) -> impl Iterator<Item = (i64, Option<LeaseRecord>
 }
 
 /// Planted bug: treats a lease expiry that another member proposed as an anonymous request.
-fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
+fn planted_anonymise_foreign_lease_expiry(
+    command: Option<&mut Command>,
+    proposals: &ProposalTracker,
+) {
     if let Some(command) = command
         && matches!(command.op, Op::LeaseExpire(..))
         && !proposals.is_waiting(command.request_id)
@@ -482,7 +494,7 @@ fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
 
 /// Whether `entry` is an auth change. Used only by the planted bug that does not store the applied index for such
 /// entries.
-fn changes_auth(entry: &Entry) -> bool {
+fn planted_is_auth_change(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(
             command.op,

@@ -10,22 +10,22 @@
 use tokio::sync::oneshot;
 
 /// Number of ticks after which an unanswered round is retried.
-const ASK_AGAIN_TICKS: u32 = 3;
+const RETRY_TICKS: u32 = 3;
 
 /// Length of a ReadIndex context: the requester's id and the request number.
 const CONTEXT_BYTES: usize = 24;
 
 /// Batches the linearizable reads of one member into ReadIndex rounds.
-pub(super) struct Barriers {
+pub(super) struct ReadBarriers {
     /// Member id and boot nonce. The nonce ensures that a response to a request from before a restart is ignored.
-    asker: [u8; 16],
+    requester_id: [u8; 16],
     /// Number of contexts created so far.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
-    outstanding: Option<Round>,
+    outstanding: Option<ReadIndexRound>,
 }
 
-struct Round {
+struct ReadIndexRound {
     /// Number of the round's first request. A response to any of its requests completes the round, because all of them
     /// were sent after its callers arrived.
     first: u64,
@@ -33,13 +33,13 @@ struct Round {
     ticks: u32,
 }
 
-impl Barriers {
-    pub(super) fn new(member_id: u64, boot_nonce: u64) -> Barriers {
-        let mut asker = [0; 16];
-        asker[..8].copy_from_slice(&member_id.to_be_bytes());
-        asker[8..].copy_from_slice(&boot_nonce.to_be_bytes());
-        Barriers {
-            asker,
+impl ReadBarriers {
+    pub(super) fn new(member_id: u64, boot_nonce: u64) -> ReadBarriers {
+        let mut requester = [0; 16];
+        requester[..8].copy_from_slice(&member_id.to_be_bytes());
+        requester[8..].copy_from_slice(&boot_nonce.to_be_bytes());
+        ReadBarriers {
+            requester_id: requester,
             contexts: 0,
             joining: Vec::new(),
             outstanding: None,
@@ -63,7 +63,7 @@ impl Barriers {
         }
         let context = self.context();
         let callers = std::mem::take(&mut self.joining);
-        self.outstanding = Some(Round {
+        self.outstanding = Some(ReadIndexRound {
             first: self.contexts,
             callers,
             ticks: 0,
@@ -73,19 +73,19 @@ impl Barriers {
 
     /// Returns the context under which the leader registers a follower's request. The follower's own context is kept as
     /// the suffix.
-    pub(super) fn stamp(&mut self, question: &[u8]) -> Vec<u8> {
+    pub(super) fn stamp(&mut self, request: &[u8]) -> Vec<u8> {
         let mut context = self.context();
-        context.extend_from_slice(question);
+        context.extend_from_slice(request);
         context
     }
 
     /// Completes the outstanding round with `index` if `context` belongs to it, with or without a leader's prefix. A
     /// late response to an earlier round is ignored.
     pub(super) fn answered(&mut self, context: &[u8], index: u64) {
-        let Some(question) = self.own_question(context) else {
+        let Some(request) = self.own_request_number(context) else {
             return;
         };
-        if let Some(round) = self.outstanding.take_if(|round| question >= round.first) {
+        if let Some(round) = self.outstanding.take_if(|round| request >= round.first) {
             for caller in round.callers {
                 // The caller may have timed out.
                 let _ = caller.send(index);
@@ -102,15 +102,15 @@ impl Barriers {
             return None;
         }
         round.ticks += 1;
-        if round.ticks < ASK_AGAIN_TICKS {
+        if round.ticks < RETRY_TICKS {
             return None;
         }
-        self.ask_again()
+        self.retry()
     }
 
     /// Returns the context for an immediate retry of the outstanding round. Used when the leader has changed or has
     /// become able to answer.
-    pub(super) fn ask_again(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn retry(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
     }
@@ -119,15 +119,15 @@ impl Barriers {
     fn context(&mut self) -> Vec<u8> {
         self.contexts += 1;
         let mut context = Vec::with_capacity(2 * CONTEXT_BYTES);
-        context.extend(self.asker);
+        context.extend(self.requester_id);
         context.extend(self.contexts.to_be_bytes());
         context
     }
 
     /// Returns the request number at the end of `context`, if this member created that request since its last start.
-    fn own_question(&self, context: &[u8]) -> Option<u64> {
+    fn own_request_number(&self, context: &[u8]) -> Option<u64> {
         let start = context.len().checked_sub(CONTEXT_BYTES)?;
-        let number = context[start..].strip_prefix(&self.asker)?;
+        let number = context[start..].strip_prefix(&self.requester_id)?;
         Some(u64::from_be_bytes(number.try_into().ok()?))
     }
 }
@@ -137,8 +137,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_during_a_round_joins_the_next_one() {
-        let mut barriers = Barriers::new(1, 2);
+    fn read_during_a_round_joins_the_next_round() {
+        let mut barriers = ReadBarriers::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         let (second, mut second_answer) = oneshot::channel();
         barriers.join(first);
@@ -157,12 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn a_round_without_an_answer_is_asked_again() {
-        let mut barriers = Barriers::new(1, 2);
+    fn unanswered_round_is_retried_with_a_new_context() {
+        let mut barriers = ReadBarriers::new(1, 2);
         let (caller, _answer) = oneshot::channel();
         barriers.join(caller);
         let round = barriers.begin().unwrap();
-        for _ in 1..ASK_AGAIN_TICKS {
+        for _ in 1..RETRY_TICKS {
             assert_eq!(barriers.tick(), None);
         }
         let again = barriers.tick().unwrap();
@@ -170,12 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn any_question_of_a_round_answers_it_and_none_of_an_earlier_one() {
-        let mut barriers = Barriers::new(1, 2);
+    fn round_accepts_responses_to_its_retries_but_not_to_earlier_rounds() {
+        let mut barriers = ReadBarriers::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         barriers.join(first);
         let round = barriers.begin().unwrap();
-        let again = barriers.ask_again().unwrap();
+        let again = barriers.retry().unwrap();
         barriers.answered(&again, 5);
         assert_eq!(first_answer.try_recv(), Ok(5));
         let (second, mut second_answer) = oneshot::channel();
@@ -189,39 +189,39 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_registers_a_question_that_arrives_twice_under_two_contexts() {
-        let mut asker = Barriers::new(1, 2);
-        let mut leader = Barriers::new(3, 4);
+    fn leader_registers_duplicated_request_under_two_contexts() {
+        let mut requester = ReadBarriers::new(1, 2);
+        let mut leader = ReadBarriers::new(3, 4);
         let (caller, mut answer) = oneshot::channel();
-        asker.join(caller);
-        let question = asker.begin().unwrap();
-        let (one, other) = (leader.stamp(&question), leader.stamp(&question));
+        requester.join(caller);
+        let request = requester.begin().unwrap();
+        let (one, other) = (leader.stamp(&request), leader.stamp(&request));
         assert_ne!(one, other);
         leader.answered(&one, 5);
-        asker.answered(&one, 5);
+        requester.answered(&one, 5);
         assert_eq!(answer.try_recv(), Ok(5));
     }
 
     #[test]
-    fn rubbish_answers_nothing() {
-        let mut barriers = Barriers::new(1, 2);
+    fn malformed_context_does_not_complete_a_round() {
+        let mut barriers = ReadBarriers::new(1, 2);
         let (caller, mut answer) = oneshot::channel();
         barriers.join(caller);
-        let question = barriers.begin().unwrap();
-        for context in [&[][..], &question[1..], &question[..23], &[7; 24]] {
+        let request = barriers.begin().unwrap();
+        for context in [&[][..], &request[1..], &request[..23], &[7; 24]] {
             barriers.answered(context, 5);
         }
         assert!(answer.try_recv().is_err());
     }
 
     #[test]
-    fn a_round_that_nobody_waits_for_ends() {
-        let mut barriers = Barriers::new(1, 2);
+    fn round_without_waiting_callers_is_dropped() {
+        let mut barriers = ReadBarriers::new(1, 2);
         let (caller, answer) = oneshot::channel();
         barriers.join(caller);
         barriers.begin().unwrap();
         drop(answer);
         assert_eq!(barriers.tick(), None);
-        assert_eq!(barriers.ask_again(), None);
+        assert_eq!(barriers.retry(), None);
     }
 }

@@ -10,7 +10,7 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, Entry
 
 /// A temporary condition because of which a proposal is rejected before it is appended to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Hindrance {
+pub enum ProposalRejection {
     /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
     #[error("unhealthy cluster")]
     Unhealthy,
@@ -24,38 +24,46 @@ pub enum Hindrance {
 
 /// The leader's result of trying to append a proposal to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Appended {
+pub(super) enum AppendResult {
     /// The entry is in the leader's log.
-    Yes,
+    Accepted,
     /// The entry was definitely not appended and may be proposed again.
-    No,
+    Dropped,
     /// The entry was not appended, for a reason that must be reported to the caller.
-    Hindered(Hindrance),
+    Rejected(ProposalRejection),
 }
 
-impl From<Appended> for pb::ForwardedEntry {
-    fn from(appended: Appended) -> pb::ForwardedEntry {
+impl From<AppendResult> for pb::ForwardedEntry {
+    fn from(appended: AppendResult) -> pb::ForwardedEntry {
         let hindrance = match appended {
-            Appended::Yes | Appended::No => pb::MemberHindrance::None,
-            Appended::Hindered(Hindrance::Unhealthy) => pb::MemberHindrance::Unhealthy,
-            Appended::Hindered(Hindrance::LearnerLags) => pb::MemberHindrance::LearnerLags,
-            Appended::Hindered(Hindrance::OlderMembers) => pb::MemberHindrance::OlderMembers,
+            AppendResult::Accepted | AppendResult::Dropped => pb::MemberHindrance::None,
+            AppendResult::Rejected(ProposalRejection::Unhealthy) => pb::MemberHindrance::Unhealthy,
+            AppendResult::Rejected(ProposalRejection::LearnerLags) => {
+                pb::MemberHindrance::LearnerLags
+            }
+            AppendResult::Rejected(ProposalRejection::OlderMembers) => {
+                pb::MemberHindrance::OlderMembers
+            }
         };
         pb::ForwardedEntry {
-            accepted: appended == Appended::Yes,
+            accepted: appended == AppendResult::Accepted,
             hindrance: hindrance as i32,
         }
     }
 }
 
-impl From<pb::ForwardedEntry> for Appended {
-    fn from(entry: pb::ForwardedEntry) -> Appended {
+impl From<pb::ForwardedEntry> for AppendResult {
+    fn from(entry: pb::ForwardedEntry) -> AppendResult {
         match entry.hindrance() {
-            pb::MemberHindrance::None if entry.accepted => Appended::Yes,
-            pb::MemberHindrance::None => Appended::No,
-            pb::MemberHindrance::Unhealthy => Appended::Hindered(Hindrance::Unhealthy),
-            pb::MemberHindrance::LearnerLags => Appended::Hindered(Hindrance::LearnerLags),
-            pb::MemberHindrance::OlderMembers => Appended::Hindered(Hindrance::OlderMembers),
+            pb::MemberHindrance::None if entry.accepted => AppendResult::Accepted,
+            pb::MemberHindrance::None => AppendResult::Dropped,
+            pb::MemberHindrance::Unhealthy => AppendResult::Rejected(ProposalRejection::Unhealthy),
+            pb::MemberHindrance::LearnerLags => {
+                AppendResult::Rejected(ProposalRejection::LearnerLags)
+            }
+            pb::MemberHindrance::OlderMembers => {
+                AppendResult::Rejected(ProposalRejection::OlderMembers)
+            }
         }
     }
 }
@@ -80,7 +88,7 @@ pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
 
 /// Decodes the command in a normal or conf change entry. Returns `None` for an entry that raft created itself.
 pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryError> {
-    let ours = match entry.get_entry_type() {
+    let payload = match entry.get_entry_type() {
         EntryType::EntryNormal => entry.data.clone(),
         EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
             let change = ConfChangeV2::parse_from_carllerche_bytes(&entry.data);
@@ -90,8 +98,8 @@ pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, Entr
             change.map_err(malformed)?.context
         }
     };
-    if ours.is_empty() {
+    if payload.is_empty() {
         return Ok(None);
     }
-    entry::decode(&ours).map(Some)
+    entry::decode(&payload).map(Some)
 }

@@ -7,14 +7,14 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Number of digests kept, 8 bytes each. This is more entries than a member applies during one corruption check.
-const KEPT: usize = 1 << 16;
+const DIGESTS_MAX: usize = 1 << 16;
 
 /// The most recent state digests. The event loop writes them and corruption checks read them.
 #[derive(Debug)]
-pub(super) struct Digests(Mutex<Kept>);
+pub(super) struct Digests(Mutex<RecentDigests>);
 
 #[derive(Debug)]
-struct Kept {
+struct RecentDigests {
     /// Log index of the newest digest.
     last: u64,
     digests: VecDeque<u64>,
@@ -23,41 +23,41 @@ struct Kept {
 impl Digests {
     /// Creates a history that holds only the digest of the state with `meta`.
     pub(super) fn new(meta: &Meta) -> Digests {
-        Digests(Mutex::new(Kept::new(meta)))
+        Digests(Mutex::new(RecentDigests::new(meta)))
     }
 
     /// Records the digest after the next applied entry.
     pub(super) fn applied(&self, meta: &Meta) {
-        let mut kept = self.kept();
-        kept.last = meta.applied_index;
-        if kept.digests.len() == KEPT {
-            kept.digests.pop_front();
+        let mut recent = self.lock();
+        recent.last = meta.applied_index;
+        if recent.digests.len() == DIGESTS_MAX {
+            recent.digests.pop_front();
         }
-        kept.digests.push_back(meta.digest);
+        recent.digests.push_back(meta.digest);
     }
 
     /// Resets the history after a snapshot has replaced the state.
     pub(super) fn installed(&self, meta: &Meta) {
-        *self.kept() = Kept::new(meta);
+        *self.lock() = RecentDigests::new(meta);
     }
 
     /// Returns the digest after the entry at `index`, if it is still kept.
     pub(super) fn at(&self, index: u64) -> Option<u64> {
-        let kept = self.kept();
-        let back = usize::try_from(kept.last.checked_sub(index)?).ok()?;
-        let at = kept.digests.len().checked_sub(back + 1)?;
-        kept.digests.get(at).copied()
+        let recent = self.lock();
+        let back = usize::try_from(recent.last.checked_sub(index)?).ok()?;
+        let at = recent.digests.len().checked_sub(back + 1)?;
+        recent.digests.get(at).copied()
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, RecentDigests> {
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn new(meta: &Meta) -> Kept {
-        Kept {
+impl RecentDigests {
+    fn new(meta: &Meta) -> RecentDigests {
+        RecentDigests {
             last: meta.applied_index,
             digests: VecDeque::from([meta.digest]),
         }
@@ -68,7 +68,7 @@ impl Kept {
 mod tests {
     use super::*;
 
-    fn after(applied_index: u64) -> Meta {
+    fn meta_at(applied_index: u64) -> Meta {
         Meta {
             applied_index,
             digest: applied_index * 10,
@@ -77,16 +77,16 @@ mod tests {
     }
 
     #[test]
-    fn the_last_ones_are_known_and_no_others() {
-        let digests = Digests::new(&after(7));
-        digests.applied(&after(8));
+    fn only_the_most_recent_digests_are_kept() {
+        let digests = Digests::new(&meta_at(7));
+        digests.applied(&meta_at(8));
         let known = [6, 7, 8, 9].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(70), Some(80), None]);
-        digests.installed(&after(20));
+        digests.installed(&meta_at(20));
         assert_eq!([8, 20].map(|index| digests.at(index)), [None, Some(200)]);
-        let last = 20 + KEPT as u64;
+        let last = 20 + DIGESTS_MAX as u64;
         for index in 21..=last {
-            digests.applied(&after(index));
+            digests.applied(&meta_at(index));
         }
         let known = [20, 21, last].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(210), Some(last * 10)]);

@@ -1,6 +1,6 @@
 //! Input events of the event loop.
 
-use super::conf_change::{Appended, Hindrance};
+use super::conf_change::{AppendResult, ProposalRejection};
 use super::proposal::Proposal;
 use crate::pb::gatehousepb as pb;
 use crate::state::{State, Version};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
-pub(super) enum Event {
+pub(super) enum LoopEvent {
     /// One tick of raft's logical clock.
     Tick,
     /// The member must shut down.
@@ -21,7 +21,7 @@ pub(super) enum Event {
     /// A proposal from a local call.
     Propose(Proposal),
     /// A peer that may not be in the local membership yet has sent its URL.
-    Met {
+    PeerDiscovered {
         /// The peer's raft id.
         id: u64,
         /// The peer's URL.
@@ -32,23 +32,23 @@ pub(super) enum Event {
     /// A peer reports that the cluster has this version, which is too new for this member.
     Outdated(Version),
     /// A corruption check found that this member's state cannot match that of a quorum.
-    Apart {
+    Diverged {
         /// Applied index at which the states were compared.
         index: u64,
         /// Ids of the members whose state differs from this member's.
         others: Vec<u64>,
     },
     /// A proposal forwarded to the leader of `term` was definitely not appended.
-    Refused {
+    NotAppended {
         /// Request id of the proposal.
         request_id: u64,
         /// Term in which the proposal was sent.
         term: u64,
         /// Reason to report to the caller; `None` if the proposal should be retried.
-        hindrance: Option<Hindrance>,
+        rejection: Option<ProposalRejection>,
     },
     /// Proposals that another member has forwarded.
-    Forwarded(Vec<Forwarded>),
+    Forwarded(Vec<ForwardedProposal>),
     /// A local call requests the commit index through a ReadIndex.
     ReadIndex(oneshot::Sender<u64>),
     /// A snapshot part from another member.
@@ -75,7 +75,7 @@ pub(super) enum Event {
     Defragment(oneshot::Sender<bool>),
     /// Truncates the log up to this applied index, because the entries have exceeded their retention time, and lets the
     /// store reuse the space.
-    Outlived(u64),
+    TruncateLog(u64),
     /// A client waits for a physical compaction.
     AwaitCompaction {
         /// The compacted revision.
@@ -91,7 +91,7 @@ pub(super) enum Event {
 }
 
 /// A proposal that another member has forwarded.
-pub(super) struct Forwarded {
+pub(super) struct ForwardedProposal {
     /// Term of the proposal. Only the leader of exactly this term may append it.
     pub(super) term: u64,
     /// The encoded command, already checked to be decodable.
@@ -99,7 +99,7 @@ pub(super) struct Forwarded {
     /// Whether the entry is a raft configuration change.
     pub(super) is_conf_change: bool,
     /// Minimum cluster version that the entry requires.
-    pub(super) needs: Version,
+    pub(super) required_version: Version,
     /// Channel for the result of the append.
-    pub(super) answer: oneshot::Sender<Appended>,
+    pub(super) answer: oneshot::Sender<AppendResult>,
 }

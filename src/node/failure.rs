@@ -47,7 +47,7 @@ pub enum MemberError {
     /// A corruption check found that this member's state differs from that of other members at the same index.
     #[error(
         "the data of this member is corrupt: at index {index} it differs from that of {}; remove this member and add a new one",
-        named(others)
+        format_members(others)
     )]
     Apart {
         /// Applied index at which the states were compared.
@@ -109,7 +109,7 @@ pub enum MemberError {
     Raft(#[from] raft::Error),
 }
 
-fn named(members: &[u64]) -> String {
+fn format_members(members: &[u64]) -> String {
     let members = members.iter().map(|id| format!("member {id:016x}"));
     members.collect::<Vec<_>>().join(" and ")
 }

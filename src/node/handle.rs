@@ -1,19 +1,19 @@
 //! The handle through which the rest of the server uses a running member.
 
-use super::conf_change::{Hindrance, conf_change};
+use super::conf_change::{ProposalRejection, conf_change};
 use super::digests::Digests;
-use super::event::Event;
+use super::event::LoopEvent;
 use super::lease::LeaseClock;
-use super::proposal::stage::Stage;
-use super::proposal::{Outcome, Proposal, RequestIds};
+use super::proposal::send_state::ProposalSendState;
+use super::proposal::{Proposal, ProposalOutcome, RequestIds};
 use super::startup::Startup;
 use super::token::uses::TokenUses;
-use super::versions::{is_early, needed};
+use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, View, Watches};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
-use crate::platform::{Background, Clock, Watched};
+use crate::platform::{BackgroundPool, Clock, WatchedValue};
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
 };
@@ -35,16 +35,16 @@ const READS_WAITING_MAX: usize = 50_000;
 /// A handle to the running member. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Node {
-    shared: Arc<Shared>,
+    inner: Arc<NodeInner>,
 }
 
-struct Shared {
+struct NodeInner {
     config: Config,
     observer: Arc<dyn Observer>,
-    events: mpsc::Sender<Event>,
-    view: Watched<Arc<View>>,
+    events: mpsc::Sender<LoopEvent>,
+    view: WatchedValue<Arc<View>>,
     status: watch::Receiver<NodeStatus>,
-    common: Common,
+    common: SharedNodeState,
     startup: Startup,
     proposals: Semaphore,
     reads: Semaphore,
@@ -52,7 +52,7 @@ struct Shared {
 
 /// State that request handlers and the event loop share directly, without passing events.
 #[derive(Clone)]
-pub(super) struct Common {
+pub(super) struct SharedNodeState {
     pub(super) request_ids: Arc<RequestIds>,
     pub(super) token_uses: Arc<TokenUses>,
     pub(super) lease_clock: Arc<LeaseClock>,
@@ -62,13 +62,13 @@ pub(super) struct Common {
     /// This member's version.
     pub(super) version: Version,
     /// Whether the store is being defragmented.
-    pub(super) defragments: Watched<bool>,
+    pub(super) is_defragmenting: WatchedValue<bool>,
     /// The applied index if this member leads a single-member cluster and has applied an entry of its term; otherwise
     /// 0.
     pub(super) sole_index: Arc<AtomicU64>,
 }
 
-impl Common {
+impl SharedNodeState {
     /// Creates the shared state from the member's `first` view. `boot_nonce` is a random number that differs for each
     /// start.
     pub(super) fn new(
@@ -77,10 +77,10 @@ impl Common {
         first: Arc<View>,
         boot_nonce: u64,
         clock: &Clock,
-        defragments: Watched<bool>,
-    ) -> Common {
+        defragments: WatchedValue<bool>,
+    ) -> SharedNodeState {
         let state = &first.state;
-        Common {
+        SharedNodeState {
             request_ids: Arc::new(RequestIds::from(boot_nonce)),
             token_uses: Arc::default(),
             lease_clock: Arc::new(LeaseClock::new(clock.clone(), state)),
@@ -88,7 +88,7 @@ impl Common {
             watches: Arc::new(Watches::new(first, config.watch.rechecks)),
             metrics: Arc::default(),
             version,
-            defragments,
+            is_defragmenting: defragments,
             sole_index: Arc::default(),
         }
     }
@@ -116,7 +116,7 @@ pub enum NodeError {
     /// A membership change is unsafe at the moment, or the entry needs a newer cluster version. The entry was
     /// definitely not proposed.
     #[error(transparent)]
-    Hindered(#[from] Hindrance),
+    Hindered(#[from] ProposalRejection),
     /// The entry is larger than `max_request_bytes` and was definitely not proposed.
     #[error("request is too large")]
     TooLarge,
@@ -135,14 +135,14 @@ impl Node {
     pub(super) fn new(
         config: Config,
         observer: Arc<dyn Observer>,
-        events: mpsc::Sender<Event>,
-        view: Watched<Arc<View>>,
+        events: mpsc::Sender<LoopEvent>,
+        view: WatchedValue<Arc<View>>,
         status: watch::Receiver<NodeStatus>,
-        common: Common,
+        common: SharedNodeState,
         startup: Startup,
     ) -> Node {
         Node {
-            shared: Arc::new(Shared {
+            inner: Arc::new(NodeInner {
                 config,
                 observer,
                 events,
@@ -158,47 +158,47 @@ impl Node {
 
     /// Returns the member's configuration.
     pub fn config(&self) -> &Config {
-        &self.shared.config
+        &self.inner.config
     }
 
     /// Returns the observer that receives the member's events.
     pub fn observer(&self) -> &dyn Observer {
-        self.shared.observer.as_ref()
+        self.inner.observer.as_ref()
     }
 
     /// Returns the member's raft id.
     pub fn member_id(&self) -> u64 {
-        self.shared.config.member_id
+        self.inner.config.member_id
     }
 
     /// Returns this member's version. The cluster version, which may be lower, is part of the replicated state.
     pub fn version(&self) -> Version {
-        self.shared.common.version
+        self.inner.common.version
     }
 
     /// Returns the newest published view.
     pub fn view(&self) -> Arc<View> {
-        self.shared.view.get()
+        self.inner.view.get()
     }
 
     /// Returns the member's current raft and storage status, without waiting.
     pub fn status(&self) -> NodeStatus {
-        *self.shared.status.borrow()
+        *self.inner.status.borrow()
     }
 
     /// Returns the member's metrics.
     pub(crate) fn metrics(&self) -> &MemberMetrics {
-        &self.shared.common.metrics
+        &self.inner.common.metrics
     }
 
     /// Returns a watched flag that is true during defragmentation, when the member does no other work.
-    pub fn defragments(&self) -> &Watched<bool> {
-        &self.shared.common.defragments
+    pub fn defragments(&self) -> &WatchedValue<bool> {
+        &self.inner.common.is_defragmenting
     }
 
     /// Returns a request id that is unique across members and restarts.
     pub fn next_request_id(&self) -> u64 {
-        self.shared.common.request_ids.next()
+        self.inner.common.request_ids.next()
     }
 
     /// Makes the member compare its in-memory derived state with the state that a restart would derive, and report the
@@ -206,24 +206,24 @@ impl Node {
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
         // The comparison is skipped if the member is overloaded or stopping.
-        let _ = self.submit(Event::CompareDerived);
+        let _ = self.submit(LoopEvent::CompareDerived);
     }
 
     /// Records that a call presented a valid token. The use is reported through the log, which extends the token's
     /// lifetime.
     pub fn token_used(&self, key: TokenKey) {
-        self.shared.common.token_uses.note(key);
+        self.inner.common.token_uses.record(key);
     }
 
     /// Returns the registry of the member's open watches.
     pub fn watches(&self) -> &Arc<Watches> {
-        &self.shared.common.watches
+        &self.inner.common.watches
     }
 
     /// Returns the remaining time of lease `id` by this member's clock, or `None` if the member does not know the
     /// lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
-        self.shared.common.lease_clock.left(id)
+        self.inner.common.lease_clock.left(id)
     }
 
     /// Returns a view that contains every write acknowledged before this call. Performs a shared ReadIndex and waits
@@ -234,7 +234,7 @@ impl Node {
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
-        self.shared.startup.finish();
+        self.inner.startup.finish();
         Ok(view)
     }
 
@@ -245,8 +245,8 @@ impl Node {
         &self,
         deadline: Instant,
     ) -> Result<Arc<View>, NodeError> {
-        let index = self.shared.common.sole_index.load(Ordering::Acquire);
-        if index == 0 || self.shared.events.is_closed() {
+        let index = self.inner.common.sole_index.load(Ordering::Acquire);
+        if index == 0 || self.inner.events.is_closed() {
             return self.barrier(deadline).await;
         }
         self.wait_applied(index, deadline).await
@@ -254,7 +254,7 @@ impl Node {
 
     /// Whether the member may serve from its local state (see [`Startup`]). Once true, it stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
-        let startup = &self.shared.startup;
+        let startup = &self.inner.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
             startup.finish();
         }
@@ -266,8 +266,8 @@ impl Node {
     /// # Errors
     /// Returns the errors of [`Node::barrier`].
     pub(crate) async fn wait_until_caught_up(&self, deadline: Instant) -> Result<(), NodeError> {
-        let startup = &self.shared.startup;
-        let replayed = self.view_that(|view| startup.has_replayed(view, self.config()));
+        let startup = &self.inner.startup;
+        let replayed = self.wait_for_view(|view| startup.has_replayed(view, self.config()));
         tokio::select! {
             biased;
             view = replayed => view.ok_or(NodeError::Stopped)?,
@@ -284,10 +284,10 @@ impl Node {
     /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
     /// overload, and [`NodeError::Stopped`] if the member stops.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
-        let _permit = permit(&self.shared.reads)?;
+        let _permit = permit(&self.inner.reads)?;
         let (caller, index) = oneshot::channel();
-        self.submit(Event::ReadIndex(caller))?;
-        if let Some(index) = within(deadline, index).await {
+        self.submit(LoopEvent::ReadIndex(caller))?;
+        if let Some(index) = timeout_at(deadline, index).await {
             return index.map_err(|_| NodeError::Stopped);
         }
         self.metrics().failed_reads.add(1);
@@ -307,20 +307,23 @@ impl Node {
         deadline: Instant,
     ) -> Result<Arc<View>, NodeError> {
         let reached = self
-            .shared
+            .inner
             .view
             .wait_for(|view| view.applied_index() >= index);
-        match within(deadline, reached).await {
+        match timeout_at(deadline, reached).await {
             Some(Some(view)) => Ok(view),
             Some(None) => Err(NodeError::Stopped),
             None => Err(NodeError::WaitTimeout),
         }
     }
 
-    /// Waits for a view that satisfies `enough`, starting with the current one. Returns `None` if the member stops
+    /// Waits for a view that satisfies `predicate`, starting with the current one. Returns `None` if the member stops
     /// first.
-    pub async fn view_that(&self, mut enough: impl FnMut(&View) -> bool) -> Option<Arc<View>> {
-        self.shared.view.wait_for(|view| enough(view)).await
+    pub async fn wait_for_view(
+        &self,
+        mut predicate: impl FnMut(&View) -> bool,
+    ) -> Option<Arc<View>> {
+        self.inner.view.wait_for(|view| predicate(view)).await
     }
 
     /// Returns the current state and a backup of it, which is prepared on `background`. While the backup is held, the
@@ -332,11 +335,13 @@ impl Node {
     pub async fn backup(
         &self,
         deadline: Instant,
-        background: &Background,
+        background: &BackgroundPool,
     ) -> Result<(State, Backup), NodeError> {
         let (caller, snapshot) = oneshot::channel();
-        self.submit(Event::Backup(caller))?;
-        let snapshot = within(deadline, snapshot).await.ok_or(NodeError::Timeout)?;
+        self.submit(LoopEvent::Backup(caller))?;
+        let snapshot = timeout_at(deadline, snapshot)
+            .await
+            .ok_or(NodeError::Timeout)?;
         let (state, snapshot) = snapshot.map_err(|_| NodeError::Stopped)?;
         let backup = background.run(|| Backup::new(snapshot)).await;
         let backup = backup.map_err(|_| NodeError::Stopped)?;
@@ -378,7 +383,7 @@ impl Node {
     /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
     /// [`NodeError::Stopped`] if the member has stopped.
     pub async fn move_leader(&self, to: u64, deadline: Instant) -> Result<(), NodeError> {
-        self.submit(Event::MoveLeader(to))?;
+        self.submit(LoopEvent::MoveLeader(to))?;
         self.await_leader(|leader| leader == to, deadline).await
     }
 
@@ -389,7 +394,7 @@ impl Node {
     /// Returns the errors of [`Node::move_leader`].
     pub async fn hand_over(&self) -> Result<(), NodeError> {
         let (caller, successor) = oneshot::channel();
-        self.submit(Event::HandOver(caller))?;
+        self.submit(LoopEvent::HandOver(caller))?;
         let has_successor = successor.await.map_err(|_| NodeError::Stopped)?;
         if !has_successor {
             return Ok(());
@@ -422,7 +427,7 @@ impl Node {
     /// [`NodeError::Stopped`] if the member stops.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         let (caller, done) = oneshot::channel();
-        self.submit(Event::Defragment(caller))?;
+        self.submit(LoopEvent::Defragment(caller))?;
         match done.await {
             Ok(true) => Ok(()),
             Ok(false) => Err(NodeError::NotDefragmented),
@@ -464,36 +469,40 @@ impl Node {
     /// # Errors
     /// Each [`NodeError`] documents whether the command may still be applied. [`NodeError::WaitTimeout`] is never
     /// returned.
-    pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, NodeError> {
-        let _permit = permit(&self.shared.proposals)?;
+    pub async fn propose(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<ProposalOutcome, NodeError> {
+        let _permit = permit(&self.inner.proposals)?;
         let entry = entry::encode(&command);
         let bytes_max = match command.op {
             // The transport has already limited the size of a v2 request.
             Op::V2(_) => REQUEST_BYTES_MAX,
-            _ => self.shared.config.max_request_bytes,
+            _ => self.inner.config.max_request_bytes,
         };
         if entry.len() > bytes_max {
             return Err(NodeError::TooLarge);
         }
-        let needs = self.await_version(&command, &entry, deadline).await?;
-        let stage = Arc::new(Stage::default());
+        let required_version = self.await_version(&command, &entry, deadline).await?;
+        let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
-        self.submit(Event::Propose(Proposal {
+        self.submit(LoopEvent::Propose(Proposal {
             request_id: command.request_id,
             entry,
             is_conf_change: conf_change(&command.op).is_some(),
-            needs,
+            required_version,
             deadline,
             stage: Arc::clone(&stage),
             answer,
         }))?;
         let pending = self.metrics().proposals.begin();
-        match within(deadline, outcome).await {
+        match timeout_at(deadline, outcome).await {
             Some(Ok(answer)) => {
                 pending.answered();
                 Ok(answer?)
             }
-            Some(Err(_)) if stage.is_overtaken() => Err(NodeError::Timeout),
+            Some(Err(_)) if stage.is_outcome_unknown() => Err(NodeError::Timeout),
             Some(Err(_)) => Err(NodeError::Stopped),
             None if stage.abandon() && self.status().leader == 0 => Err(NodeError::NoLeader),
             None => Err(NodeError::Timeout),
@@ -510,30 +519,30 @@ impl Node {
         deadline: Instant,
     ) -> Result<Version, NodeError> {
         let view = self.view();
-        let needs = needed(&view.state, command, entry);
-        if !is_early(needs, &view.state) {
-            return Ok(needs);
+        let required_version = required_cluster_version(&view.state, command, entry);
+        if !needs_newer_cluster(required_version, &view.state) {
+            return Ok(required_version);
         }
         drop(view);
-        let soon = deadline.min(Instant::now() + self.config().election);
-        let risen = self.view_that(|view| view.state.version() >= needs);
-        match within(soon, risen).await {
-            Some(Some(_)) => Ok(needs),
+        let wait_deadline = deadline.min(Instant::now() + self.config().election);
+        let upgraded = self.wait_for_view(|view| view.state.version() >= required_version);
+        match timeout_at(wait_deadline, upgraded).await {
+            Some(Some(_)) => Ok(required_version),
             Some(None) => Err(NodeError::Stopped),
-            None => Err(Hindrance::OlderMembers.into()),
+            None => Err(ProposalRejection::OlderMembers.into()),
         }
     }
 
     /// Returns the state digest at `index`, if this member applied that entry recently.
     pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
-        self.shared.common.digests.at(index)
+        self.inner.common.digests.at(index)
     }
 
-    pub(super) fn submit(&self, event: Event) -> Result<(), NodeError> {
-        self.shared
+    pub(super) fn submit(&self, event: LoopEvent) -> Result<(), NodeError> {
+        self.inner
             .events
             .try_send(event)
-            .map_err(|refused| match refused {
+            .map_err(|error| match error {
                 mpsc::error::TrySendError::Full(_) => NodeError::TooManyRequests,
                 mpsc::error::TrySendError::Closed(_) => NodeError::Stopped,
             })
@@ -547,7 +556,7 @@ fn permit(semaphore: &Semaphore) -> Result<SemaphorePermit<'_>, NodeError> {
 }
 
 /// Awaits `future` until `deadline`, and returns `None` on timeout. The simulated tokio has no `timeout_at`.
-async fn within<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()
 }

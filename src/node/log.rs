@@ -1,10 +1,10 @@
 //! Implements the raft-rs storage interface. The newest entries are served from memory and older ones from the store.
 //!
 //! raft-rs panics on a storage error. A store failure is therefore recorded here, and raft gets a harmless result. The
-//! event loop checks [`Log::take_failure`] before it acts on raft's next output, and stops if there was a failure.
+//! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
-use super::snapshot::offers::Offers;
-use crate::storage::{Loaded, LogSize, Storage, StorageError};
+use super::snapshot::offers::SnapshotOffers;
+use crate::storage::{LoadedStore, LogSize, Storage, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{GetEntriesContext, RaftState};
@@ -24,15 +24,15 @@ const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
 /// Minimum size limit of the log, in bytes. The actual limit is the larger of this value and `1 / SHARE_OF_KEYS` of the
 /// key-value data, because a follower that needs truncated entries must receive all of that data as a snapshot.
-const BYTES_MIN: u64 = 64 << 20;
-const SHARE_OF_KEYS: u64 = 4;
+const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
+const SIZE_LIMIT_DIVISOR: u64 = 4;
 
 /// Maximum number of entries removed in one transaction, so that a sharply lowered `--snapshot-count` does not stall
 /// the member.
 const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
 
 /// The stored raft log, with an in-memory cache of its newest entries and its terms.
-pub(super) struct Log {
+pub(super) struct RaftLogStore {
     storage: Storage,
     hard_state: HardState,
     conf_state: ConfState,
@@ -41,35 +41,35 @@ pub(super) struct Log {
     /// First index and term number of each term, in order, so that term lookups need no disk access. The first element
     /// covers the entry just before the start of the log.
     terms: Vec<(u64, u64)>,
-    tail: Tail,
+    tail: LogTailCache,
     size: LogSize,
     /// Number of applied entries after which the log is truncated.
     snapshot_count: u64,
     /// Applied entries up to this index are truncated even if `snapshot_count` has not been reached.
-    outlived: u64,
+    truncate_up_to: u64,
     /// Snapshots offered to followers that need truncated entries.
-    offers: RefCell<Offers>,
+    offers: RefCell<SnapshotOffers>,
     failure: RefCell<Option<StorageError>>,
 }
 
-impl Log {
+impl RaftLogStore {
     pub(super) fn new(
         storage: Storage,
-        loaded: &Loaded,
+        loaded: &LoadedStore,
         snapshot_count: u64,
-        offers: Offers,
-    ) -> Log {
-        Log {
+        offers: SnapshotOffers,
+    ) -> RaftLogStore {
+        RaftLogStore {
             storage,
             hard_state: loaded.hard_state.clone(),
             conf_state: loaded.conf_state.clone(),
             first_index: loaded.first_index,
             last_index: loaded.last_index,
             terms: loaded.terms.clone(),
-            tail: Tail::default(),
+            tail: LogTailCache::default(),
             size: loaded.log_size.clone(),
             snapshot_count,
-            outlived: 0,
+            truncate_up_to: 0,
             offers: RefCell::new(offers),
             failure: RefCell::new(None),
         }
@@ -133,22 +133,28 @@ impl Log {
     }
 
     /// Marks the applied entries up to `index` for truncation.
-    pub(super) fn outlive(&mut self, index: u64) {
-        self.outlived = index;
+    pub(super) fn request_truncation(&mut self, index: u64) {
+        self.truncate_up_to = index;
     }
 
     /// Returns the range of entries that can be truncated once index `applied` is applied, and the term of the last
     /// entry in it.
     ///
-    /// The very first entry is truncated as soon as the membership changes (`grown`). Only the initial members know the
+    /// The very first entry is truncated as soon as the membership changes (`members_changed`). Only the initial members know the
     /// state before that entry, and truncating it forces raft to send new members a snapshot.
-    pub(super) fn truncatable(&self, applied: u64, grown: bool) -> Option<(Range<u64>, u64)> {
-        let are_many = applied >= self.first_index.saturating_add(self.snapshot_count);
+    pub(super) fn truncatable(
+        &self,
+        applied: u64,
+        members_changed: bool,
+    ) -> Option<(Range<u64>, u64)> {
+        let exceeds_count = applied >= self.first_index.saturating_add(self.snapshot_count);
         let kept = CATCH_UP_ENTRIES_MAX.min(self.snapshot_count / 2);
-        let wanted = if are_many { applied + 1 - kept } else { 0 };
-        let wanted = wanted.max(self.outlived + 1);
-        let wanted = wanted.max(self.first_light(applied));
-        let first = self.first_to_keep(wanted).max(if grown { 2 } else { 1 });
+        let wanted = if exceeds_count { applied + 1 - kept } else { 0 };
+        let wanted = wanted.max(self.truncate_up_to + 1);
+        let wanted = wanted.max(self.first_index_within_size_limit(applied));
+        let first = self
+            .first_to_keep(wanted)
+            .max(if members_changed { 2 } else { 1 });
         if first <= self.first_index {
             return None;
         }
@@ -158,28 +164,28 @@ impl Log {
         Some((self.first_index..first, term))
     }
 
-    /// Returns the first `limit` entries of [`Log::truncatable`] and the term of the last one. The rest stay
+    /// Returns the first `limit` entries of [`RaftLogStore::truncatable`] and the term of the last one. The rest stay
     /// truncatable for later steps.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,
-        grown: bool,
+        members_changed: bool,
         limit: u64,
     ) -> Option<(Range<u64>, u64)> {
-        let (gone, _) = self.truncatable(applied, grown)?;
-        self.outlived = self.outlived.max(gone.end - 1);
-        let end = gone.end.min(gone.start.saturating_add(limit));
-        Some((gone.start..end, self.term_at(end - 1)?))
+        let (removed, _) = self.truncatable(applied, members_changed)?;
+        self.truncate_up_to = self.truncate_up_to.max(removed.end - 1);
+        let end = removed.end.min(removed.start.saturating_add(limit));
+        Some((removed.start..end, self.term_at(end - 1)?))
     }
 
     /// Returns the first index to keep in order to shrink the log to half of its size limit, or 0 if the log is within
     /// the limit. Unapplied entries are always kept.
-    fn first_light(&self, applied: u64) -> u64 {
-        let most = BYTES_MIN.max(self.storage.kept_bytes() / SHARE_OF_KEYS);
-        if self.size.bytes() <= most {
+    fn first_index_within_size_limit(&self, applied: u64) -> u64 {
+        let limit_bytes = SIZE_LIMIT_MIN_BYTES.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
+        if self.size.bytes() <= limit_bytes {
             return 0;
         }
-        self.size.first_within(most / 2).min(applied + 1)
+        self.size.first_within(limit_bytes / 2).min(applied + 1)
     }
 
     /// Lowers `wanted`, the desired new first index, to respect the batch limit and to keep the entries after any
@@ -204,12 +210,12 @@ impl Log {
             .terms
             .partition_point(|(start, _)| *start < first_index);
         self.terms.drain(..covering.saturating_sub(1));
-        self.tail.forget_before(first_index);
-        self.size.forget_before(first_index);
+        self.tail.evict_before(first_index);
+        self.size.truncate_before(first_index);
     }
 
     /// Returns the snapshots offered to other members.
-    pub(super) fn offers(&mut self) -> &mut Offers {
+    pub(super) fn offers(&mut self) -> &mut SnapshotOffers {
         self.offers.get_mut()
     }
 
@@ -218,7 +224,7 @@ impl Log {
         self.first_index = snapshot.index + 1;
         self.last_index = snapshot.index;
         self.terms = vec![(snapshot.index, snapshot.term)];
-        self.tail = Tail::default();
+        self.tail = LogTailCache::default();
         self.size = LogSize::default();
         self.conf_state = snapshot.get_conf_state().clone();
     }
@@ -251,7 +257,7 @@ impl Log {
     }
 }
 
-impl raft::Storage for Log {
+impl raft::Storage for RaftLogStore {
     fn initial_state(&self) -> raft::Result<RaftState> {
         Ok(RaftState::new(
             self.hard_state.clone(),
@@ -321,35 +327,35 @@ impl raft::Storage for Log {
 /// In-memory cache of the newest entries, contiguous up to the end of the log. Its count and size limits hold after
 /// every push.
 #[derive(Default)]
-struct Tail {
+struct LogTailCache {
     entries: VecDeque<Entry>,
     bytes: usize,
 }
 
-impl Tail {
+impl LogTailCache {
     fn first_index(&self) -> Option<u64> {
         self.entries.front().map(|entry| entry.index)
     }
 
     fn push(&mut self, entry: Entry) {
-        self.bytes += weight(&entry);
+        self.bytes += encoded_size(&entry);
         self.entries.push_back(entry);
         while self.entries.len() > TAIL_ENTRIES_MAX || self.bytes > TAIL_BYTES_MAX {
             let Some(oldest) = self.entries.pop_front() else {
                 return;
             };
-            self.bytes -= weight(&oldest);
+            self.bytes -= encoded_size(&oldest);
         }
     }
 
     fn truncate(&mut self, from: u64) {
         while self.entries.back().is_some_and(|entry| entry.index >= from) {
             let newest = self.entries.pop_back().expect("it has just been looked at");
-            self.bytes -= weight(&newest);
+            self.bytes -= encoded_size(&newest);
         }
     }
 
-    fn forget_before(&mut self, first_index: u64) {
+    fn evict_before(&mut self, first_index: u64) {
         while self
             .entries
             .front()
@@ -359,7 +365,7 @@ impl Tail {
                 .entries
                 .pop_front()
                 .expect("it has just been looked at");
-            self.bytes -= weight(&oldest);
+            self.bytes -= encoded_size(&oldest);
         }
     }
 
@@ -375,7 +381,7 @@ impl Tail {
     }
 }
 
-fn weight(entry: &Entry) -> usize {
+fn encoded_size(entry: &Entry) -> usize {
     entry.compute_size() as usize
 }
 
@@ -383,7 +389,7 @@ fn weight(entry: &Entry) -> usize {
 mod tests {
     use super::*;
     use crate::state::{MemberRecord, Version};
-    use crate::storage::{Durability, Identity};
+    use crate::storage::{Durability, StoreIdentity};
     use raft::Storage as _;
     use redb::backends::InMemoryBackend;
 
@@ -397,13 +403,13 @@ mod tests {
         indexes.map(entry).collect()
     }
 
-    fn log() -> Log {
-        let identity = Identity {
+    fn log() -> RaftLogStore {
+        let identity = StoreIdentity {
             version: Version::OLDEST,
             cluster_id: 1,
             member_id: 1,
             members: &[(1, MemberRecord::UNKNOWN)],
-            may_begin: true,
+            may_create: true,
             new_store_id: 1,
         };
         let (storage, loaded) = Storage::open(
@@ -414,17 +420,17 @@ mod tests {
             1 << 20,
         )
         .unwrap();
-        Log::new(storage, &loaded, 10, Offers::new(7, 1 << 20))
+        RaftLogStore::new(storage, &loaded, 10, SnapshotOffers::new(7, 1 << 20))
     }
 
-    fn append(log: &mut Log, new: Vec<Entry>) {
+    fn append(log: &mut RaftLogStore, new: Vec<Entry>) {
         let transaction = log.storage.begin(Durability::Deferred).unwrap();
         transaction.tables().append(&new, log.last_index).unwrap();
         transaction.commit().unwrap();
         log.appended(new);
     }
 
-    fn read(log: &Log, low: u64, high: u64, max_bytes: Option<u64>) -> Vec<(u64, u64)> {
+    fn read(log: &RaftLogStore, low: u64, high: u64, max_bytes: Option<u64>) -> Vec<(u64, u64)> {
         let entries = log
             .entries(low, high, max_bytes, GetEntriesContext::empty(false))
             .unwrap();
@@ -435,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_come_from_memory_and_store_alike() {
+    fn entries_are_read_from_both_cache_and_store() {
         let mut log = log();
         let size = TAIL_BYTES_MAX / 4;
         append(&mut log, entries(1..=10, 1, size));
@@ -452,18 +458,18 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_keeps_its_limits() {
+    fn tail_cache_stays_within_its_limits() {
         let mut log = log();
         for first in (1..20_000).step_by(1000) {
             append(&mut log, entries(first..=first + 999, 1, 10));
         }
         assert_eq!(log.tail.entries.len(), TAIL_ENTRIES_MAX);
-        let weight: usize = log.tail.entries.iter().map(weight).sum();
-        assert_eq!(log.tail.bytes, weight);
+        let total_bytes: usize = log.tail.entries.iter().map(encoded_size).sum();
+        assert_eq!(log.tail.bytes, total_bytes);
     }
 
     #[test]
-    fn a_conflicting_tail_is_forgotten() {
+    fn conflicting_entries_replace_the_log_suffix() {
         let mut log = log();
         append(&mut log, entries(1..=6, 1, 10));
         append(&mut log, entries(4..=5, 3, 10));
@@ -480,17 +486,20 @@ mod tests {
     }
 
     /// Truncates the log as apply does, and returns the removed range.
-    fn truncate(log: &mut Log, applied: u64) -> Option<Range<u64>> {
-        let (gone, term) = log.truncatable(applied, false)?;
+    fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
+        let (removed, term) = log.truncatable(applied, false)?;
         let transaction = log.storage.begin(Durability::Deferred).unwrap();
-        transaction.tables().truncate(gone.clone(), term).unwrap();
+        transaction
+            .tables()
+            .truncate(removed.clone(), term)
+            .unwrap();
         transaction.commit().unwrap();
-        log.truncated(gone.end);
-        Some(gone)
+        log.truncated(removed.end);
+        Some(removed)
     }
 
     #[test]
-    fn the_log_is_truncated_when_enough_has_been_applied_and_keeps_half_of_that() {
+    fn log_is_truncated_at_snapshot_count_and_keeps_half_of_it() {
         let mut log = log();
         append(&mut log, entries(1..=30, 1, 10));
         assert_eq!(truncate(&mut log, 10), None);
@@ -503,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_gone_is_compacted_and_only_the_term_before_the_first_entry_is_known() {
+    fn truncated_entries_report_compacted_but_the_last_term_is_kept() {
         let mut log = log();
         append(&mut log, entries(1..=4, 1, 10));
         append(&mut log, entries(5..=5, 2, 10));
@@ -521,13 +530,13 @@ mod tests {
             Err(raft::Error::Store(raft::StorageError::Compacted))
         );
         assert_eq!((log.term(6), log.term(7)), (Ok(3), Ok(5)));
-        let gone = log.entries(6, 8, None, GetEntriesContext::empty(false));
-        assert_eq!(gone, Err(compacted));
+        let removed = log.entries(6, 8, None, GetEntriesContext::empty(false));
+        assert_eq!(removed, Err(compacted));
         assert!(log.take_failure().is_none());
     }
 
     #[test]
-    fn a_log_may_lose_every_entry_and_grow_again() {
+    fn fully_truncated_log_accepts_new_entries() {
         let mut log = log();
         log.snapshot_count = 1;
         append(&mut log, entries(1..=3, 4, 10));
@@ -540,11 +549,11 @@ mod tests {
     }
 
     #[test]
-    fn what_has_been_outlived_goes_before_there_is_much() {
+    fn requested_truncation_happens_below_snapshot_count() {
         let mut log = log();
         append(&mut log, entries(1..=30, 1, 10));
         assert_eq!(truncate(&mut log, 4), None);
-        log.outlive(3);
+        log.request_truncation(3);
         assert_eq!(truncate(&mut log, 5), Some(1..4));
         assert_eq!(truncate(&mut log, 6), None);
         // Truncation by count still applies if it removes more, and it continues after a partial step.
@@ -555,10 +564,10 @@ mod tests {
     }
 
     #[test]
-    fn a_log_of_large_entries_goes_by_its_bytes() {
+    fn log_of_large_entries_is_truncated_by_size() {
         let mut log = log();
         log.snapshot_count = 10_000;
-        let megabytes = BYTES_MIN >> 20;
+        let megabytes = SIZE_LIMIT_MIN_BYTES >> 20;
         append(&mut log, entries(1..=megabytes, 1, 1 << 20));
         assert_eq!(truncate(&mut log, megabytes), None);
         append(&mut log, entries(megabytes + 1..=megabytes + 1, 1, 1 << 20));
@@ -571,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn little_goes_at_a_time() {
+    fn large_truncation_is_split_into_batches() {
         let mut log = log();
         let last = 3 * TRUNCATED_ENTRIES_MAX;
         append(&mut log, entries(1..=last, 1, 0));
@@ -582,7 +591,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_store_is_noted_instead_of_told() {
+    fn store_failure_is_recorded_instead_of_returned_to_raft() {
         let mut log = log();
         append(&mut log, entries(1..=3, 1, 10));
         // Pretend that the log has an entry that is missing from the store.

@@ -1,33 +1,33 @@
 //! Starts a member: opens its store, restores its state and spawns the event loop.
 
 use super::apply::Applier;
-use super::barriers::Barriers;
-use super::compaction::Compaction;
-use super::comparison::Comparison;
-use super::event_loop::{APPEND_BYTES_MAX, EventLoop, Later};
+use super::barriers::ReadBarriers;
+use super::compaction::AutoCompactor;
+use super::corruption_check::CorruptionChecker;
+use super::event_loop::{APPEND_BYTES_MAX, DeferredWork, EventLoop};
 use super::failure::MemberError;
-use super::handle::Common;
+use super::handle::SharedNodeState;
 use super::join;
 use super::lease::LeaseKeeper;
-use super::log::Log;
-use super::opening::open;
-use super::peer::Peers;
-use super::proposal::Proposals;
-use super::snapshot::inbox::Inbox;
-use super::snapshot::offers::Offers;
+use super::log::RaftLogStore;
+use super::open_store::open;
+use super::peer::PeerTransport;
+use super::proposal::ProposalTracker;
+use super::snapshot::inbox::SnapshotInbox;
+use super::snapshot::offers::SnapshotOffers;
 use super::startup::Startup;
 use super::ticker::Ticker;
 use super::token::TokenKeeper;
 use super::versions::keeper::VersionKeeper;
 use super::{Node, NodeStatus, PeerService, View};
-use crate::config::{Age, Config};
-use crate::observer::{Observed, Observer};
+use crate::config::{Config, VersionConfig};
+use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
 use crate::state::{Image, State};
-use crate::storage::{Commits, Durability, Loaded, Storage, StorageError};
+use crate::storage::{CommitCounter, Durability, LoadedStore, Storage, StorageError};
 use raft::RawNode;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -47,25 +47,25 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
 /// A started member: its handle, its services and its event loop task.
-pub struct Member {
+pub struct RunningMember {
     /// Handle through which the rest of the server uses the member.
     pub node: Node,
     /// The gRPC service for peers.
     pub peers: PeerService,
     /// Corruption checker, which compares this member's state with that of its peers.
-    pub comparison: Comparison,
+    pub comparison: CorruptionChecker,
     /// Automatic compactor, which removes history older than the configured retention.
-    pub compaction: Compaction,
+    pub compaction: AutoCompactor,
     /// The event loop task. It ends on shutdown or on a fatal error.
     pub task: JoinHandle<Result<(), MemberError>>,
 }
 
-impl Member {
+impl RunningMember {
     /// Opens the store and starts the event loop, which runs until `stop` is `true` or its sender is dropped.
     ///
     /// A missing store is created if the member joins a running cluster, is the only member, or advertises no client
     /// URLs by which peers could recognise it. Any other member without a store must first call
-    /// [`ask_others`](super::ask_others) and then start with [`Member::start_as`].
+    /// [`confirm_first_start`](super::confirm_first_start) and then start with [`RunningMember::start_as`].
     ///
     /// # Errors
     /// Returns [`MemberError::Blank`] if the peers must be asked first, [`MemberError::CannotJoin`] if joining fails,
@@ -76,38 +76,45 @@ impl Member {
         disk: Disk,
         clock: Clock,
         observer: Arc<dyn Observer>,
-        to_peers: Option<ClientTls>,
+        peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
-    ) -> Result<Member, MemberError> {
-        let how = (Age::default(), false);
-        Member::start_as(how, config, disk, clock, observer, to_peers, stop).await
+    ) -> Result<RunningMember, MemberError> {
+        let options = (VersionConfig::default(), false);
+        RunningMember::start_as(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`Member::start`], with explicit version settings that may differ from the build's version.
+    /// Starts a member like [`RunningMember::start`], with explicit version settings that may differ from the build's version.
     /// Set `is_unknown` once the peers have confirmed that they do not know this member; a missing store is then
     /// created.
     ///
     /// # Errors
-    /// Returns the errors of [`Member::start`], or [`MemberError::Outdated`] if the cluster version is newer than the
+    /// Returns the errors of [`RunningMember::start`], or [`MemberError::Outdated`] if the cluster version is newer than the
     /// member's.
     pub async fn start_as(
-        (age, is_unknown): (Age, bool),
+        (version_config, is_unknown): (VersionConfig, bool),
         mut config: Config,
         disk: Disk,
         clock: Clock,
         observer: Arc<dyn Observer>,
-        to_peers: Option<ClientTls>,
+        peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
-    ) -> Result<Member, MemberError> {
-        let claimed = claim(&mut config, age, to_peers.as_ref(), &disk, is_unknown).await;
-        let (storage, loaded, commits) = claimed?;
-        let (own, cluster) = (age.version, loaded.image.meta.version);
+    ) -> Result<RunningMember, MemberError> {
+        let opened = open_or_create_store(
+            &mut config,
+            version_config,
+            peer_tls.as_ref(),
+            &disk,
+            is_unknown,
+        )
+        .await;
+        let (storage, loaded, commits) = opened?;
+        let (own, cluster) = (version_config.version, loaded.image.meta.version);
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
         }
         let applied = loaded.image.meta.applied_index;
         let id = config.member_id;
-        observer.observe(Observed::Started { id, applied });
+        observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;
         let (events, queue) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -116,19 +123,20 @@ impl Member {
             return Err(MemberError::Removed);
         }
         let first = first_view(&state, raft.raft.term, &storage)?;
-        let (view, viewers) = watched(Arc::clone(&first));
+        let (view, view_receiver) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
-        let common = Common::new(&config, own, first, boot_nonce, &clock, defragmenting);
-        let mut peers = Peers::new(&config, to_peers.clone(), events.clone(), &clock, &common);
-        peers.follow(state.members());
-        peers.cluster_has(state.version());
-        let (status, readers) = watch::channel(NodeStatus {
+        let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting);
+        let mut peers =
+            PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
+        peers.set_members(state.members());
+        peers.set_cluster_version(state.version());
+        let (status, status_receiver) = watch::channel(NodeStatus {
             leader: 0,
             term: raft.raft.term,
             last_index: loaded.last_index,
             applied_index: applied,
             db_size: storage.size_bytes(),
-            db_size_in_use: storage.kept_bytes(),
+            db_size_in_use: storage.kv_bytes(),
         });
         let applier = Applier {
             storage,
@@ -144,9 +152,9 @@ impl Member {
         let event_loop = EventLoop {
             raft,
             applier,
-            inbox: Inbox::new(config.member_id),
-            proposals: Proposals::default(),
-            barriers: Barriers::new(config.member_id, boot_nonce),
+            inbox: SnapshotInbox::new(config.member_id),
+            proposals: ProposalTracker::default(),
+            barriers: ReadBarriers::new(config.member_id, boot_nonce),
             peers,
             ticker: Ticker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &clock, &common),
@@ -159,19 +167,27 @@ impl Member {
             view,
             status,
             metrics: Arc::clone(&common.metrics),
-            defragments,
+            is_defragmenting: defragments,
             sole_index: Arc::clone(&common.sole_index),
             forwarded: Vec::new(),
-            led: None,
-            farewell_ticks: 0,
-            later: Later::default(),
+            leader_term: None,
+            ticks_since_removal: 0,
+            deferred: DeferredWork::default(),
         };
-        let peers = PeerService::new(&config, viewers.clone(), &common, events.clone());
+        let peers = PeerService::new(&config, view_receiver.clone(), &common, events.clone());
         let startup = Startup::new(loaded.last_index);
-        let node = Node::new(config, observer, events, viewers, readers, common, startup);
-        Ok(Member {
-            comparison: Comparison::new(node.clone(), to_peers),
-            compaction: Compaction::new(node.clone(), clock),
+        let node = Node::new(
+            config,
+            observer,
+            events,
+            view_receiver,
+            status_receiver,
+            common,
+            startup,
+        );
+        Ok(RunningMember {
+            comparison: CorruptionChecker::new(node.clone(), peer_tls),
+            compaction: AutoCompactor::new(node.clone(), clock),
             node,
             peers,
             task: spawn_on_own_thread(event_loop.run()),
@@ -179,7 +195,7 @@ impl Member {
     }
 }
 
-fn token_keeper(config: &Config, clock: &Clock, common: &Common) -> TokenKeeper {
+fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenKeeper {
     let (uses, request_ids) = (&common.token_uses, &common.request_ids);
     TokenKeeper::new(config, clock.clone(), uses, request_ids)
 }
@@ -208,32 +224,32 @@ fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, 
     // The image used more memory than the state does.
     release_memory();
     if planted(Bug::PermCacheEmptyAfterBoot) {
-        state.forget_rights();
+        state.planted_clear_permissions();
     }
     Ok(state)
 }
 
 /// Opens or creates the store and copies its ids into `config`. A joining member without a store first gets its ids
 /// from its peers.
-async fn claim(
+async fn open_or_create_store(
     config: &mut Config,
-    age: Age,
-    to_peers: Option<&ClientTls>,
+    version_config: VersionConfig,
+    peer_tls: Option<&ClientTls>,
     disk: &Disk,
     is_unknown: bool,
-) -> Result<(Storage, Loaded, Commits), MemberError> {
-    let secured = to_peers.is_some();
-    let may_begin = is_unknown
+) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+    let uses_tls = peer_tls.is_some();
+    let may_create = is_unknown
         || config.joins
-        || !join::leaves_traces(config)
+        || !join::is_recognisable_by_peers(config)
         || planted(Bug::BlankVotesAtOnce);
-    let opened = match open(config, age, secured, may_begin, disk).await {
+    let opened = match open(config, version_config, uses_tls, may_create, disk).await {
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
             ..
         }) if config.joins => {
-            join::identify(config, age.version, to_peers).await?;
-            open(config, age, secured, true, disk).await
+            join::fetch_ids(config, version_config.version, peer_tls).await?;
+            open(config, version_config, uses_tls, true, disk).await
         }
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
@@ -249,9 +265,9 @@ async fn claim(
 fn start_raft(
     config: &Config,
     storage: &Storage,
-    loaded: &Loaded,
+    loaded: &LoadedStore,
     boot_nonce: u64,
-) -> Result<RawNode<Log>, MemberError> {
+) -> Result<RawNode<RaftLogStore>, MemberError> {
     let ticks = config.election.as_nanos() / config.heartbeat.as_nanos().max(1);
     let raft_config = raft::Config {
         id: config.member_id,
@@ -270,11 +286,11 @@ fn start_raft(
         read_only_option: raft::ReadOnlyOption::Safe,
         ..raft::Config::default()
     };
-    let offers = Offers::new(boot_nonce, config.snapshot_part_bytes);
+    let offers = SnapshotOffers::new(boot_nonce, config.snapshot_part_bytes);
     let silent = slog::Logger::root(slog::Discard, slog::o!());
     Ok(RawNode::new(
         &raft_config,
-        Log::new(storage.clone(), loaded, config.snapshot_count, offers),
+        RaftLogStore::new(storage.clone(), loaded, config.snapshot_count, offers),
         &silent,
     )?)
 }

@@ -22,13 +22,13 @@ pub(super) struct Startup {
 
 impl Startup {
     pub(super) fn new(log_end: u64) -> Startup {
-        let skips_wait = match log_end {
+        let planted_skips_wait = match log_end {
             0 => planted(Bug::ServesWhileStartingB),
             _ => planted(Bug::ServesWhileStartingA),
         };
         Startup {
             log_end,
-            has_caught_up: AtomicBool::new(skips_wait),
+            has_caught_up: AtomicBool::new(planted_skips_wait),
         }
     }
 

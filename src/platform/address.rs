@@ -27,7 +27,7 @@ mod tests {
     use super::address_in;
 
     #[test]
-    fn only_scheme_host_and_port_are_an_address() {
+    fn url_must_consist_of_scheme_host_and_port() {
         for (url, address) in [
             ("http://10.0.0.1:2380", Some("10.0.0.1:2380")),
             ("https://m1.example:1", Some("m1.example:1")),

@@ -9,9 +9,9 @@ pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     {
         use tokio::runtime::{Handle, RuntimeFlavor};
         // Only a multi-thread runtime can hand its tasks to another thread; `block_in_place` panics on any other.
-        let many_threads = Handle::try_current()
+        let is_multi_thread = Handle::try_current()
             .is_ok_and(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
-        if many_threads {
+        if is_multi_thread {
             return tokio::task::block_in_place(work);
         }
     }

@@ -9,21 +9,21 @@
 mod address;
 mod blocking;
 mod cost;
+mod dedicated_thread;
 mod disk;
 mod memory;
 mod net;
-mod own_thread;
 #[cfg(not(simulated))]
 mod process;
 mod random;
 mod read_ahead;
 #[cfg(simulated)]
-mod seeded;
+mod seeded_rng;
 #[cfg(not(simulated))]
-mod stand_back;
+mod thread_priority;
 mod time;
 mod traffic;
-mod watched;
+mod watched_value;
 mod workers;
 
 #[cfg(test)]
@@ -34,21 +34,21 @@ pub use blocking::blocking;
 pub(crate) use cost::charge_rows;
 #[cfg(simulated)]
 pub use cost::{limit_bandwidth, set_connect_time, set_row_costs};
+pub use dedicated_thread::spawn_on_own_thread;
 pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};
 pub(crate) use memory::release_memory;
 #[cfg(simulated)]
-pub use net::TlsTexts;
+pub use net::TlsPemData;
 pub use net::{
     Channel, ChannelOptions, ClientTls, CommonName, Executor, Io, Keepalive, Listener,
     MAX_CONCURRENT_STREAMS, ResponseBody, SHUTDOWN_GRACE, ServeOptions, ServerTls, Timer, TlsError,
     TlsFiles, TlsRules, UNSENT, bind, deadline, grpc_timeout, is_unsent, serve, serve_for_now,
     with_deadline,
 };
-pub use own_thread::spawn_on_own_thread;
 #[cfg(not(simulated))]
-pub use process::ProcessUse;
+pub use process::ProcessUsage;
 pub use random::{random_bytes, random_u64};
 pub use read_ahead::read_ahead;
 #[cfg(all(test, simulated))]
@@ -58,5 +58,7 @@ pub use time::SimClock;
 pub(crate) use time::Sleep;
 pub use time::{Clock, rfc3339};
 pub use traffic::Traffic;
-pub use watched::{Setter, Watched, watched};
-pub use workers::{Background, WorkError, Workers};
+pub use watched_value::{ValueSetter, WatchedValue, watched};
+pub use workers::{BackgroundPool, WorkError, Workers};
+
+pub use crate::deprecated::platform::*;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// CPU, memory and file descriptor usage of this process.
 #[derive(Clone, Copy, Debug)]
-pub struct ProcessUse {
+pub struct ProcessUsage {
     /// CPU time used, user plus system.
     pub cpu: Duration,
     /// Resident memory in bytes.
@@ -21,13 +21,13 @@ pub struct ProcessUse {
     pub started: f64,
 }
 
-impl ProcessUse {
+impl ProcessUsage {
     /// Returns the current usage, or `None` if the operating system does not report it.
-    pub fn now() -> Option<ProcessUse> {
+    pub fn now() -> Option<ProcessUsage> {
         let process = Process::myself().ok()?;
         let stat = process.stat().ok()?;
         let seconds = |ticks: u64| ticks as f64 / ticks_per_second() as f64;
-        Some(ProcessUse {
+        Some(ProcessUsage {
             cpu: Duration::from_secs_f64(seconds(stat.utime + stat.stime)),
             resident_bytes: stat.rss * page_size(),
             virtual_bytes: stat.vsize,

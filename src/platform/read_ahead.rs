@@ -2,7 +2,7 @@
 
 /// Maximum number of items that the producer may queue for the consumer.
 #[cfg(not(simulated))]
-const AHEAD_MAX: usize = 4;
+const QUEUED_ITEMS_MAX: usize = 4;
 
 /// Passes each item from `read` to `take`, until `read` returns `None` or `take` fails.
 ///
@@ -18,15 +18,15 @@ pub fn read_ahead<T: Send, E>(
     #[cfg(not(simulated))]
     {
         std::thread::scope(|threads| {
-            let (ready, waiting) = std::sync::mpsc::sync_channel(AHEAD_MAX);
+            let (sender, receiver) = std::sync::mpsc::sync_channel(QUEUED_ITEMS_MAX);
             threads.spawn(move || {
                 while let Some(read) = read() {
-                    if ready.send(read).is_err() {
+                    if sender.send(read).is_err() {
                         break; // The consumer has stopped.
                     }
                 }
             });
-            for read in waiting {
+            for read in receiver {
                 take(read)?;
             }
             Ok(())
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_taken_in_order_until_somebody_has_enough() {
+    fn items_arrive_in_order_until_the_consumer_fails() {
         let mut numbers = 0..1_000;
         let mut taken = Vec::new();
         let all = read_ahead(

@@ -27,17 +27,17 @@ impl Traffic {
 }
 
 /// A stream that adds the bytes it reads and writes to a `Traffic` counter.
-pub(in crate::platform) struct Counted<S> {
+pub(in crate::platform) struct CountingStream<S> {
     stream: S,
     traffic: Arc<Traffic>,
 }
 
-impl<S> Counted<S> {
-    pub(in crate::platform) fn new(stream: S, traffic: Arc<Traffic>) -> Counted<S> {
-        Counted { stream, traffic }
+impl<S> CountingStream<S> {
+    pub(in crate::platform) fn new(stream: S, traffic: Arc<Traffic>) -> CountingStream<S> {
+        CountingStream { stream, traffic }
     }
 
-    fn wrote(&self, written: Result<usize>) -> Poll<Result<usize>> {
+    fn record_write(&self, written: Result<usize>) -> Poll<Result<usize>> {
         let written = written?;
         self.traffic
             .sent
@@ -46,7 +46,7 @@ impl<S> Counted<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CountingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -62,14 +62,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CountingStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write(cx, bytes));
-        self.wrote(written)
+        self.record_write(written)
     }
 
     fn poll_write_vectored(
@@ -78,7 +78,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, slices));
-        self.wrote(written)
+        self.record_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -31,7 +31,7 @@ pub struct Workers {
     workers: Arc<Semaphore>,
     /// One permit per caller, whether its job is running or waiting.
     callers: Semaphore,
-    threads: world::Threads,
+    threads: world::WorkerThreads,
 }
 
 impl Workers {
@@ -44,7 +44,7 @@ impl Workers {
         Workers {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
-            threads: world::Threads::new(),
+            threads: world::WorkerThreads::new(),
         }
     }
 
@@ -63,7 +63,7 @@ impl Workers {
         let done = async {
             let worker = workers.acquire_owned().await;
             let worker = worker.map_err(|error| WorkError::Died(error.to_string()))?;
-            world::hold().await;
+            world::simulate_job_time().await;
             // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
                 let done = job();
@@ -78,15 +78,15 @@ impl Workers {
 }
 
 /// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.
-pub struct Background(world::Threads);
+pub struct BackgroundPool(world::WorkerThreads);
 
-impl Default for Background {
-    fn default() -> Background {
-        Background(world::Threads::new())
+impl Default for BackgroundPool {
+    fn default() -> BackgroundPool {
+        BackgroundPool(world::WorkerThreads::new())
     }
 }
 
-impl Background {
+impl BackgroundPool {
     /// Runs `work` on a low-priority thread.
     ///
     /// # Errors
@@ -102,7 +102,7 @@ impl Background {
 #[cfg(not(simulated))]
 mod world {
     use super::WorkError;
-    use crate::platform::stand_back::stand_back;
+    use crate::platform::thread_priority::lower_priority;
     use std::io;
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
@@ -112,13 +112,15 @@ mod world {
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
     /// Threads reserved for jobs, because a thread cannot raise its priority again after lowering it.
-    pub(super) struct Threads(io::Result<Runtime>);
+    pub(super) struct WorkerThreads(io::Result<Runtime>);
 
-    impl Threads {
-        pub(super) fn new() -> Threads {
+    impl WorkerThreads {
+        pub(super) fn new() -> WorkerThreads {
             let mut threads = Builder::new_current_thread();
-            threads.thread_name("worker").on_thread_start(stand_back);
-            Threads(threads.thread_keep_alive(IDLE_MAX).build())
+            threads
+                .thread_name("worker")
+                .on_thread_start(lower_priority);
+            WorkerThreads(threads.thread_keep_alive(IDLE_MAX).build())
         }
 
         pub(super) async fn run<T: Send + 'static>(
@@ -133,13 +135,13 @@ mod world {
     }
 
     /// Does nothing: in the real build the job itself takes the time.
-    pub(super) async fn hold() {}
+    pub(super) async fn simulate_job_time() {}
 
-    impl Drop for Threads {
+    impl Drop for WorkerThreads {
         /// Shuts down without waiting for running jobs, because a runtime must not block inside another runtime.
         fn drop(&mut self) {
-            let gone = Err(io::ErrorKind::NotConnected.into());
-            if let Ok(threads) = std::mem::replace(&mut self.0, gone) {
+            let placeholder = Err(io::ErrorKind::NotConnected.into());
+            if let Ok(threads) = std::mem::replace(&mut self.0, placeholder) {
                 threads.shutdown_background();
             }
         }
@@ -153,11 +155,11 @@ mod world {
     use std::time::Duration;
 
     /// Runs jobs inline, because a simulation has only one thread.
-    pub(super) struct Threads;
+    pub(super) struct WorkerThreads;
 
-    impl Threads {
-        pub(super) fn new() -> Threads {
-            Threads
+    impl WorkerThreads {
+        pub(super) fn new() -> WorkerThreads {
+            WorkerThreads
         }
 
         pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> Result<T, WorkError> {
@@ -166,10 +168,10 @@ mod world {
     }
 
     /// Occupies a worker for 80 to 120 ms of virtual time, the time that bcrypt takes at its default cost.
-    pub(super) async fn hold() {
-        let drawn = u64::from(u16::from_le_bytes(random_bytes::<2>()));
-        let more = Duration::from_micros(drawn * 40_000 / 65_536);
-        tokio::time::sleep(Duration::from_millis(80) + more).await;
+    pub(super) async fn simulate_job_time() {
+        let random = u64::from(u16::from_le_bytes(random_bytes::<2>()));
+        let jitter = Duration::from_micros(random * 40_000 / 65_536);
+        tokio::time::sleep(Duration::from_millis(80) + jitter).await;
     }
 }
 
@@ -179,36 +181,35 @@ mod tests {
     use std::pin::Pin;
     use std::time::Duration;
 
-    /// Runs `story` on the runtime of this build, real or simulated.
-    fn block_on(story: impl Future<Output = ()> + 'static) {
+    /// Runs `test` on the runtime of this build, real or simulated.
+    fn block_on(test: impl Future<Output = ()> + 'static) {
         // Erase the type, so that the runtime is compiled only once.
-        let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
+        let test: Pin<Box<dyn Future<Output = ()>>> = Box::pin(test);
         #[cfg(simulated)]
-        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())
-            .block_on(story);
+        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(test);
         #[cfg(not(simulated))]
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .unwrap()
-            .block_on(story);
+            .block_on(test);
     }
 
     #[test]
-    fn callers_beyond_the_limit_are_refused_at_once() {
+    fn callers_beyond_the_limit_are_rejected_immediately() {
         block_on(async {
             let pool = Workers::new(1);
-            let soon = Instant::now() + Duration::from_secs(60);
+            let deadline = Instant::now() + Duration::from_secs(60);
             let all = u32::try_from(1 + WAITING_PER_WORKER_MAX).unwrap();
-            let crowd = pool.callers.try_acquire_many(all).unwrap();
-            assert_eq!(pool.run(soon, || 7).await, Err(WorkError::TooMany));
-            drop(crowd);
-            assert_eq!(pool.run(soon, || 7).await, Ok(7));
+            let all_permits = pool.callers.try_acquire_many(all).unwrap();
+            assert_eq!(pool.run(deadline, || 7).await, Err(WorkError::TooMany));
+            drop(all_permits);
+            assert_eq!(pool.run(deadline, || 7).await, Ok(7));
         });
     }
 
     #[test]
-    fn no_caller_waits_longer_than_it_wants_to() {
+    fn waiting_caller_times_out_at_its_deadline() {
         block_on(async {
             let pool = Workers::new(1);
             let busy = Arc::clone(&pool.workers).acquire_owned().await;

@@ -20,7 +20,7 @@ const ETCD_DATA: &str = "member";
 ///
 /// # Errors
 /// Returns an error of kind `InvalidData` if the directory holds etcd's data and no Gatehouse store.
-pub(super) fn refuse_foreign(data_dir: &Path) -> io::Result<()> {
+pub(super) fn reject_etcd_data_dir(data_dir: &Path) -> io::Result<()> {
     if !data_dir.join(ETCD_DATA).is_dir() || data_dir.join(STORE_FILE).exists() {
         return Ok(());
     }
@@ -32,24 +32,24 @@ pub(super) fn refuse_foreign(data_dir: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-/// Returns a temporary path for building `path`, formed by appending `ending`. The path is checked to be unused, so the
+/// Returns a temporary path for building `path`, formed by appending `suffix`. The path is checked to be unused, so the
 /// caller may delete it after a failure.
 ///
 /// # Errors
 /// Returns an error if the temporary path already exists.
-pub(super) fn unfinished(path: &Path, ending: &str) -> Result<PathBuf, ProgramError> {
+pub(super) fn temp_path(path: &Path, suffix: &str) -> Result<PathBuf, ProgramError> {
     let mut name = path.as_os_str().to_owned();
-    name.push(ending);
-    let place = PathBuf::from(name);
-    refuse_taken(&place)?;
-    Ok(place)
+    name.push(suffix);
+    let temporary = PathBuf::from(name);
+    ensure_absent(&temporary)?;
+    Ok(temporary)
 }
 
 /// Checks that nothing exists at `path`.
 ///
 /// # Errors
 /// Returns an error of kind `AlreadyExists` if `path` exists.
-pub(super) fn refuse_taken(path: &Path) -> Result<(), ProgramError> {
+pub(super) fn ensure_absent(path: &Path) -> Result<(), ProgramError> {
     if path.exists() {
         let error = io::Error::new(io::ErrorKind::AlreadyExists, "it exists already");
         return Err(ProgramError::data_dir(path, error));
@@ -59,8 +59,8 @@ pub(super) fn refuse_taken(path: &Path) -> Result<(), ProgramError> {
 
 /// Renames a completed file or directory to `path` and syncs the parent directory, so that the rename survives a power
 /// loss.
-pub(super) fn finish(unfinished: &Path, path: &Path) -> io::Result<()> {
-    std::fs::rename(unfinished, path)?;
+pub(super) fn rename_durably(temporary: &Path, path: &Path) -> io::Result<()> {
+    std::fs::rename(temporary, path)?;
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }

@@ -1,32 +1,32 @@
 //! The program's entry point. It parses the arguments, sets up logging, the data directory, the runtime and signal
 //! handling, and then runs a member or a subcommand.
 
-mod answer;
+mod background_sync;
 mod backup;
 mod config_file;
 mod data_dir;
-mod early;
 mod error;
 mod log;
 mod mirror;
+mod output;
 mod runtime;
 mod save;
-mod self_made;
-mod service;
+mod self_signed;
 mod signals;
 mod status;
+mod systemd;
 
-use crate::args::commands::Command;
-use crate::args::given::{self, Read};
-use crate::args::usage::wrong;
-use crate::args::{Args, AuthToken, Certificates, Settings};
+use crate::args::commands::ProgramCommand;
+use crate::args::input::{self, ParsedInput};
+use crate::args::usage::usage_error;
+use crate::args::{Args, AuthToken, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
 use clap::{CommandFactory as _, FromArgMatches as _};
-use data_dir::{STORE_FILE, create_private, refuse_foreign};
+use data_dir::{STORE_FILE, create_private, reject_etcd_data_dir};
 use error::ProgramError;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::node::MemberError;
-use gatehouse::observer::Unobserved;
+use gatehouse::observer::NoopObserver;
 use gatehouse::platform::{ClientTls, Clock, Disk, ServerTls, TlsFiles};
 use gatehouse::server::{self, Parts, ServerError, Tls};
 use std::ffi::OsString;
@@ -38,15 +38,15 @@ use tokio::sync::{oneshot, watch};
 /// Runs a subcommand, or runs the server until it fails or receives a stop signal.
 pub(crate) fn run() -> ExitCode {
     #[cfg(feature = "manual")]
-    if let Some(written) = gatehouse::manual::asked_for(Args::command()) {
+    if let Some(written) = gatehouse::manual::generate_if_requested(Args::command()) {
         return written;
     }
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    if let Some(command) = command(&words) {
+    if let Some(command) = parse_subcommand(&words) {
         let done = match command {
-            Command::Restore(args) => backup::restore(args),
-            Command::Snapshot { command } => backup::run(command),
-            Command::Mirror(args) => mirror::run(*args),
+            ProgramCommand::Restore(args) => backup::restore(args),
+            ProgramCommand::Snapshot { command } => backup::run(command),
+            ProgramCommand::Mirror(args) => mirror::run(*args),
         };
         return match done {
             Ok(()) => ExitCode::SUCCESS,
@@ -56,17 +56,21 @@ pub(crate) fn run() -> ExitCode {
             }
         };
     }
-    let read = given::read(words, std::env::vars_os(), config_file::read);
-    let Read { args, notes, given } = read.unwrap_or_else(|error| error.exit());
+    let read = input::read(words, std::env::vars_os(), config_file::read);
+    let ParsedInput {
+        args,
+        warnings,
+        merged_flags,
+    } = read.unwrap_or_else(|error| error.exit());
     let cpus = available_parallelism().map_or(1, usize::from);
     let settings = args.settings(cpus);
-    let settings = settings.unwrap_or_else(|error| given.misfit(&error).exit());
-    let (jwt, tls) = keys(&settings).unwrap_or_else(|error| wrong(error).exit());
-    log::start(&settings.log).unwrap_or_else(|error| wrong(error).exit());
-    for note in notes {
+    let settings = settings.unwrap_or_else(|error| merged_flags.to_usage_error(&error).exit());
+    let (jwt, tls) = load_credentials(&settings).unwrap_or_else(|error| usage_error(error).exit());
+    log::start(&settings.log).unwrap_or_else(|error| usage_error(error).exit());
+    for note in warnings {
         tracing::warn!("{note}");
     }
-    for flag in &settings.unused {
+    for flag in &settings.unused_tls_flags {
         tracing::warn!("--{flag} is not used: the URLs that it is for begin with http://");
     }
     match serve(settings, jwt, tls) {
@@ -84,7 +88,7 @@ pub(crate) fn run() -> ExitCode {
 }
 
 /// Parses the subcommand, if the first argument names one. As in `etcdctl`, its flags need two dashes.
-fn command(words: &[OsString]) -> Option<Command> {
+fn parse_subcommand(words: &[OsString]) -> Option<ProgramCommand> {
     let command = Args::command();
     let names = command.get_subcommands().map(clap::Command::get_name);
     let first = words.first()?;
@@ -104,7 +108,7 @@ fn command(words: &[OsString]) -> Option<Command> {
 }
 
 /// Loads the JWT keys and TLS certificates that the flags name.
-fn keys(settings: &Settings) -> Result<(Option<Jwt>, Tls), String> {
+fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), String> {
     let jwt = match &settings.auth_token {
         AuthToken::Simple => None,
         AuthToken::Jwt(options) => {
@@ -112,64 +116,66 @@ fn keys(settings: &Settings) -> Result<(Option<Jwt>, Tls), String> {
             Some(jwt.map_err(|reason| format!("invalid value for '--auth-token': {reason}"))?)
         }
     };
-    let tls = certificates(settings);
+    let tls = load_tls(settings);
     let tls = tls.map_err(|error| format!("certificates cannot be used: {error}"))?;
     Ok((jwt, tls))
 }
 
-fn certificates(settings: &Settings) -> Result<Tls, Box<dyn std::error::Error>> {
+fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>> {
     let data_dir = &settings.data_dir;
     let [clients, peers] = &settings.tls;
-    let [revoked_clients, revoked_peers] = settings.revoked.clone();
-    let ruled = |files: TlsFiles| TlsFiles {
+    let [revoked_clients, revoked_peers] = settings.crl_files.clone();
+    let with_rules = |files: TlsFiles| TlsFiles {
         rules: settings.tls_rules.clone(),
         ..files
     };
     let clients = match clients {
         None => None,
-        Some(Certificates::Files(files)) => Some(files.clone()),
-        Some(Certificates::SelfMade {
+        Some(CertificateSource::Files(files)) => Some(files.clone()),
+        Some(CertificateSource::SelfSigned {
             hosts,
             years,
             authority,
         }) => Some(TlsFiles {
             authority: authority.clone(),
-            ..self_made::files(data_dir, "client", hosts, *years)?
+            ..self_signed::load_or_generate(data_dir, "client", hosts, *years)?
         }),
     };
     let load = |files| ServerTls::load_checked(files, revoked_clients);
-    let clients = clients.map(ruled).map(load).transpose()?;
+    let clients = clients.map(with_rules).map(load).transpose()?;
     let (peers, to_peers) = match peers {
         None => (None, None),
-        Some(Certificates::Files(files)) => {
-            let files = ruled(files.clone());
+        Some(CertificateSource::Files(files)) => {
+            let files = with_rules(files.clone());
             let to_peers = ClientTls::load_checked(files.clone(), revoked_peers.clone())?;
             let from_peers = ServerTls::load_checked(files, revoked_peers)?;
             (Some(from_peers), Some(to_peers))
         }
         // Each member signs its own certificate, so there is no CA to verify peers against.
-        Some(Certificates::SelfMade { hosts, years, .. }) => {
-            let files = ruled(self_made::files(data_dir, "peer", hosts, *years)?);
-            let to_peers = ClientTls::believing_anybody(files.clone())?;
+        Some(CertificateSource::SelfSigned { hosts, years, .. }) => {
+            let files = with_rules(self_signed::load_or_generate(
+                data_dir, "peer", hosts, *years,
+            )?);
+            let to_peers = ClientTls::insecure_skip_verify(files.clone())?;
             (Some(ServerTls::load(files)?), Some(to_peers))
         }
     };
     Ok(Tls {
         clients,
         peers,
-        to_peers: to_peers.filter(|_| settings.reaches_secured),
+        to_peers: to_peers.filter(|_| settings.peers_use_tls),
     })
 }
 
 /// Raises the limit on open files to the maximum. Each connection needs a file descriptor, and shells and services
 /// default to 1024.
-fn allow_connections() {
+fn raise_open_file_limit() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         tracing::warn!("the limit on open files stays as it is: {error}");
     }
 }
 
-fn serve(settings: Settings, jwt: Option<Jwt>, tls: Tls) -> Result<(), ProgramError> {
+fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), ProgramError> {
     let (config, extras) = (&settings.config, &settings.extras);
     tracing::info!(
         name = config.name,
@@ -179,7 +185,7 @@ fn serve(settings: Settings, jwt: Option<Jwt>, tls: Tls) -> Result<(), ProgramEr
         "starting"
     );
     let unusable = |error| ProgramError::data_dir(&settings.data_dir, error);
-    refuse_foreign(&settings.data_dir).map_err(unusable)?;
+    reject_etcd_data_dir(&settings.data_dir).map_err(unusable)?;
     create_private(&settings.data_dir).map_err(unusable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -187,20 +193,28 @@ fn serve(settings: Settings, jwt: Option<Jwt>, tls: Tls) -> Result<(), ProgramEr
         .map_err(ProgramError::Runtime)?;
     runtime.block_on(async {
         let (stop, stopped) = watch::channel(false);
-        signals::survive_full_files().map_err(ProgramError::Runtime)?;
-        allow_connections();
+        signals::ignore_file_size_signal().map_err(ProgramError::Runtime)?;
+        raise_open_file_limit();
         signals::listen(stop).map_err(ProgramError::Runtime)?;
         let parts = Parts {
             disk: Disk::file(settings.data_dir.join(STORE_FILE)),
             clock: Clock::system(),
-            observer: Arc::new(Unobserved),
+            observer: Arc::new(NoopObserver),
             jwt,
             tls,
         };
         let (ready, is_ready) = oneshot::channel();
-        tokio::spawn(service::announce(is_ready, stopped.clone()));
-        let Settings { config, extras, .. } = settings;
-        let waits = &service::waits;
-        Ok(server::run_telling(config, extras, parts, stopped, Some(ready), waits).await?)
+        tokio::spawn(systemd::notify_lifecycle(is_ready, stopped.clone()));
+        let ServerSettings { config, extras, .. } = settings;
+        let report_status = &systemd::notify_status;
+        Ok(server::run_with_wait_callback(
+            config,
+            extras,
+            parts,
+            stopped,
+            Some(ready),
+            report_status,
+        )
+        .await?)
     })
 }

@@ -6,7 +6,7 @@ use gatehouse::server::ServerError;
 
 /// Runs `work` on a new runtime and then shuts the runtime down, so that no background task still uses the store
 /// afterwards.
-pub(super) fn run_to_end<T>(
+pub(super) fn run_to_completion<T>(
     work: impl Future<Output = Result<T, ServerError>>,
 ) -> Result<T, ProgramError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -14,7 +14,7 @@ pub(super) fn run_to_end<T>(
         .build()
         .map_err(ProgramError::Runtime)?;
     runtime.block_on(async {
-        signals::survive_full_files().map_err(ProgramError::Runtime)?;
+        signals::ignore_file_size_signal().map_err(ProgramError::Runtime)?;
         Ok(work.await?)
     })
 }

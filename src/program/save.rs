@@ -1,9 +1,9 @@
 //! `gatehouse snapshot save`: creates a backup from the data directory of a stopped member.
 
-use super::answer::say;
-use super::data_dir::{STORE_FILE, create_private, finish, unfinished};
+use super::data_dir::{STORE_FILE, create_private, rename_durably, temp_path};
 use super::error::ProgramError;
-use super::runtime::run_to_end;
+use super::output::print_line;
+use super::runtime::run_to_completion;
 use crate::args::commands::backup::SaveArgs;
 use gatehouse::node::{self, Backup};
 use gatehouse::platform::Disk;
@@ -16,20 +16,20 @@ use std::path::Path;
 /// Creates the backup from a copy of the member's files, which leaves the originals untouched. The backup gets its
 /// final name only when it is complete.
 pub(super) fn save(SaveArgs { file, data_dir }: &SaveArgs) -> Result<(), ProgramError> {
-    let unfinished = unfinished(file, ".part")?;
-    let copied = create_private(&unfinished).and_then(|()| copy(data_dir, &unfinished));
+    let temp_dir = temp_path(file, ".part")?;
+    let copied = create_private(&temp_dir).and_then(|()| copy_store_files(data_dir, &temp_dir));
     let saved = match copied {
-        Ok(()) => make(&unfinished, file),
+        Ok(()) => create_backup(&temp_dir, file),
         Err(error) => Err(ProgramError::data_dir(data_dir, error)),
     };
     // The working copy is no longer needed. If it cannot be removed, the next attempt reports it.
-    let _ = fs::remove_dir_all(&unfinished);
+    let _ = fs::remove_dir_all(&temp_dir);
     saved?;
-    say(format_args!("snapshot saved at {}", file.display()))
+    print_line(format_args!("snapshot saved at {}", file.display()))
 }
 
 /// Copies a member's store files to the directory `to`. Fails if another process has the store open.
-fn copy(data_dir: &Path, to: &Path) -> io::Result<()> {
+fn copy_store_files(data_dir: &Path, to: &Path) -> io::Result<()> {
     let store = data_dir.join(STORE_FILE);
     if !store.exists() {
         let reason = "no member has run with it";
@@ -50,16 +50,17 @@ fn copy(data_dir: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn make(unfinished: &Path, file: &Path) -> Result<(), ProgramError> {
-    let disk = Disk::file(unfinished.join(STORE_FILE));
-    let mut backup = run_to_end(async { Ok(node::back_up(&disk).await?) })?;
-    let complete = unfinished.join("backup");
-    let written = write(&mut backup, &complete).and_then(|()| finish(&complete, file));
+fn create_backup(temp_dir: &Path, file: &Path) -> Result<(), ProgramError> {
+    let disk = Disk::file(temp_dir.join(STORE_FILE));
+    let mut backup = run_to_completion(async { Ok(node::back_up(&disk).await?) })?;
+    let complete = temp_dir.join("backup");
+    let written =
+        write_backup(&mut backup, &complete).and_then(|()| rename_durably(&complete, file));
     written.map_err(|error| ProgramError::backup(file, BackupError::Failed(error)))
 }
 
 /// Writes the backup to `path` and syncs it. Only the owner may read the file, because it holds password hashes.
-fn write(backup: &mut Backup, path: &Path) -> io::Result<()> {
+fn write_backup(backup: &mut Backup, path: &Path) -> io::Result<()> {
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);
     let mut file = options.open(path)?;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 ///
 /// # Errors
 /// Returns an error if the signal handler cannot be installed.
-pub(super) fn survive_full_files() -> io::Result<()> {
+pub(super) fn ignore_file_size_signal() -> io::Result<()> {
     signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
 }
 
@@ -27,15 +27,15 @@ pub(super) fn listen(stop: watch::Sender<bool>) -> io::Result<()> {
 
 /// Starts a graceful shutdown on the first signal, and exits immediately on the second.
 async fn stop_on_signal(mut interrupt: Signal, mut terminate: Signal, stop: watch::Sender<bool>) {
-    any(&mut interrupt, &mut terminate).await;
+    next_stop_signal(&mut interrupt, &mut terminate).await;
     tracing::info!("stopping");
     stop.send_replace(true);
-    any(&mut interrupt, &mut terminate).await;
+    next_stop_signal(&mut interrupt, &mut terminate).await;
     tracing::warn!("stopping at once");
     std::process::exit(1);
 }
 
-async fn any(interrupt: &mut Signal, terminate: &mut Signal) {
+async fn next_stop_signal(interrupt: &mut Signal, terminate: &mut Signal) {
     tokio::select! {
         biased;
         _ = interrupt.recv() => {}

@@ -7,7 +7,7 @@ use gatehouse::storage::BackupStatus;
 const TITLES: [&str; 4] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"];
 
 /// Formats a backup's status, without a trailing newline.
-pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
+pub(super) fn format_status(status: BackupStatus, format: StatusFormat) -> String {
     let BackupStatus {
         hash,
         revision,
@@ -25,7 +25,7 @@ pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
             format!("{hash:x}"),
             revision.to_string(),
             total_keys.to_string(),
-            rounded(total_size),
+            format_size(total_size),
         ]),
     }
 }
@@ -49,7 +49,7 @@ fn table(row: [String; 4]) -> String {
 }
 
 /// Formats a size in bytes the way etcd does, such as `25 kB` or `2.1 MB`.
-fn rounded(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {
         return format!("{bytes} B");
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_those_of_etcdctl() {
+    fn sizes_are_formatted_like_etcdctl() {
         for (bytes, expected) in [
             (0, "0 B"),
             (999, "999 B"),
@@ -83,7 +83,7 @@ mod tests {
             (2_147_483_648, "2.1 GB"),
             (u64::MAX, "18 EB"),
         ] {
-            assert_eq!(rounded(bytes), expected);
+            assert_eq!(format_size(bytes), expected);
         }
     }
 }

@@ -1,20 +1,24 @@
 //! Assembles and runs a complete member: the node, its peer listeners and its client listeners.
 
-mod doors;
+mod first_start;
+mod listeners;
 mod parts;
-mod waiting;
 
-pub use parts::{Parts, ServerError, Tls, Told};
+pub use parts::{Parts, ServerError, Tls, WaitCallback};
 
-use crate::api::{Answers, BrowserRules, Credentials, Rules};
-use crate::config::{Age, Comparisons, Config, Extras, HttpRules, Retention};
-use crate::credential::passwords::Passwords;
-use crate::node::{Member, MemberError, Node, NodeError};
-use crate::platform::{Watched, watched};
-use doors::{Doors, Ports, listen_mixed, peer_options, serve_peers, spawn_all};
+use crate::api::{ApiOptions, ApiRouters, BrowserRules, CredentialVerifiers};
+use crate::config::{
+    Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention, VersionConfig,
+};
+use crate::credential::passwords::PasswordHasher;
+use crate::node::{MemberError, Node, NodeError, RunningMember};
+use crate::platform::{WatchedValue, watched};
+use listeners::{ListenerList, Listeners, listen_mixed, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
+
+pub use crate::deprecated::server::*;
 
 /// Runs one member until `stop` is `true` or its sender is dropped. Calls in progress then get a few seconds to finish.
 ///
@@ -26,7 +30,7 @@ pub async fn run(
     parts: Parts,
     stop: watch::Receiver<bool>,
 ) -> Result<(), ServerError> {
-    run_with(config, Extras::default(), parts, stop, None).await
+    run_with(config, ExtraConfig::default(), parts, stop, None).await
 }
 
 /// Runs one member like [`run`], with additional configuration. Signals `ready` once clients can be served.
@@ -35,40 +39,40 @@ pub async fn run(
 /// Returns the errors of [`run`].
 pub async fn run_with(
     config: Config,
-    extras: Extras,
+    extras: ExtraConfig,
     parts: Parts,
     stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
 ) -> Result<(), ServerError> {
-    run_telling(config, extras, parts, stop, ready, &|_| ()).await
+    run_with_wait_callback(config, extras, parts, stop, ready, &|_| ()).await
 }
 
-/// Runs one member like [`run_with`] and reports the wait before its first start. `waits` is called with a message that
+/// Runs one member like [`run_with`] and reports the wait before its first start. `on_wait` is called with a message that
 /// names the awaited peers, and with an empty string when the wait is over.
 ///
 /// # Errors
 /// Returns the errors of [`run`].
-pub async fn run_telling(
+pub async fn run_with_wait_callback(
     config: Config,
-    extras: Extras,
+    extras: ExtraConfig,
     mut parts: Parts,
     mut stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
-    waits: Told<'_>,
+    on_wait: WaitCallback<'_>,
 ) -> Result<(), ServerError> {
     // Bind the ports first: a second server with the same flags must fail before it touches the disk.
     let peer_listeners = listen_mixed(&config.listen_peer, &extras.listen_peer_plain).await?;
-    let ports = (peer_listeners, Doors::open(&config, &extras).await?);
-    let credentials = Credentials {
-        passwords: Passwords::new(config.bcrypt_cost, config.password_workers),
+    let ports = (peer_listeners, Listeners::open(&config, &extras).await?);
+    let credentials = CredentialVerifiers {
+        passwords: PasswordHasher::new(config.bcrypt_cost, config.password_workers),
         jwt: parts.jwt.take(),
         clock: parts.clock.clone(),
     };
     let (stop_member, member_stopped) = watch::channel(false);
     let (stop_clients, clients_stopped) = watch::channel(false);
-    let how = (extras.age, waits);
-    let started = start(how, config, &parts, member_stopped, ports, &mut stop).await?;
-    let Some((mut member, (peer_listeners, doors))) = started else {
+    let options = (extras.age, on_wait);
+    let started = start_member(options, config, &parts, member_stopped, ports, &mut stop).await?;
+    let Some((mut member, (peer_listeners, listeners))) = started else {
         return Ok(());
     };
     let tls = parts.tls;
@@ -81,21 +85,29 @@ pub async fn run_telling(
         )
     });
     let (close, closing) = watched(false);
-    let answers = Answers::new(member.node.clone(), credentials, rules(&extras, closing));
-    let Comparisons { at_start, every } = member.node.config().comparisons;
-    let compares = at_start || !every.is_zero();
-    let (sound, known_sound) = watched(!at_start);
-    let clients = doors.serve(
+    let answers = ApiRouters::new(
+        member.node.clone(),
+        credentials,
+        api_rules(&extras, closing),
+    );
+    let CorruptionCheckConfig { at_start, every } = member.node.config().comparisons;
+    let checks_corruption = at_start || !every.is_zero();
+    let (verified, verified_receiver) = watched(!at_start);
+    let clients = listeners.serve(
         &answers,
         &tls.clients,
         extras.clients,
-        &known_sound,
+        &verified_receiver,
         &clients_stopped,
     );
-    let comparison = compares.then(|| tokio::spawn(member.comparison.run(sound)));
-    let forgets = extras.retention != Retention::Everything;
-    let compaction = forgets.then(|| tokio::spawn(member.compaction.run(extras.retention)));
-    let announcement = tokio::spawn(announce(member.node.clone(), known_sound, ready));
+    let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));
+    let compacts = extras.retention != Retention::Everything;
+    let compaction = compacts.then(|| tokio::spawn(member.compaction.run(extras.retention)));
+    let announcement = tokio::spawn(announce_ready(
+        member.node.clone(),
+        verified_receiver,
+        ready,
+    ));
     let ended = tokio::select! {
         biased;
         ended = &mut member.task => Some(ended),
@@ -130,18 +142,18 @@ pub async fn run_telling(
 
 /// Starts the member. A member without data first waits until its peers confirm that it has not run before. Returns the
 /// member and the listeners, or `None` if `stop` was signalled during that wait.
-async fn start(
-    (age, waits): (Age, Told<'_>),
+async fn start_member(
+    (version_config, on_wait): (VersionConfig, WaitCallback<'_>),
     config: Config,
     parts: &Parts,
     stop_member: watch::Receiver<bool>,
-    mut ports: (Ports, Doors),
+    mut ports: (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
-) -> Result<Option<(Member, (Ports, Doors))>, ServerError> {
+) -> Result<Option<(RunningMember, (ListenerList, Listeners))>, ServerError> {
     let mut is_unknown = false;
     loop {
-        let member = Member::start_as(
-            (age, is_unknown),
+        let member = RunningMember::start_as(
+            (version_config, is_unknown),
             config.clone(),
             parts.disk.clone(),
             parts.clock.clone(),
@@ -153,15 +165,17 @@ async fn start(
             Err(MemberError::Blank) => {}
             started => return Ok(Some((started?, ports))),
         }
-        let asked = waiting::for_others(&config, age, &parts.tls, ports, stop, waits).await?;
-        let Some(returned) = asked else {
+        let confirmed =
+            first_start::wait_for_peers(&config, version_config, &parts.tls, ports, stop, on_wait)
+                .await?;
+        let Some(returned) = confirmed else {
             return Ok(None);
         };
         (ports, is_unknown) = (returned, true);
     }
 }
 
-fn rules(extras: &Extras, closing: Watched<bool>) -> Rules {
+fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
     let HttpRules {
         gateway,
         origins,
@@ -169,11 +183,11 @@ fn rules(extras: &Extras, closing: Watched<bool>) -> Rules {
         v2,
         ..
     } = extras.http.clone();
-    Rules {
+    ApiOptions {
         gateway,
         browsers: BrowserRules { origins, hosts },
-        times_calls: extras.times_calls,
-        yields_to_defragment: extras.yields_to_defragment,
+        record_call_durations: extras.times_calls,
+        not_serving_during_defrag: extras.yields_to_defragment,
         v2,
         closing,
     }
@@ -181,14 +195,18 @@ fn rules(extras: &Extras, closing: Watched<bool>) -> Rules {
 
 /// Logs readiness and signals `ready` once clients can be served: a quorum exists and this member has caught up with
 /// it.
-async fn announce(node: Node, sound: Watched<bool>, ready: Option<oneshot::Sender<()>>) {
-    if sound.wait_for(|sound| *sound).await.is_none() {
+async fn announce_ready(
+    node: Node,
+    verified: WatchedValue<bool>,
+    ready: Option<oneshot::Sender<()>>,
+) {
+    if verified.wait_for(|verified| *verified).await.is_none() {
         return;
     }
-    let patience = node.config().request_timeout();
+    let timeout = node.config().request_timeout();
     let members = node.config().members.len();
     loop {
-        match node.introduce(Instant::now() + patience).await {
+        match node.introduce(Instant::now() + timeout).await {
             Ok(()) => {
                 tracing::info!("ready to serve client requests");
                 if let Some(ready) = ready {

@@ -48,4 +48,4 @@ pub enum ServerError {
 
 /// Callback that receives a message naming the peers that a member waits for before its first start. An empty string
 /// means that the wait is over.
-pub type Told<'a> = &'a (dyn Fn(&str) + Send + Sync);
+pub type WaitCallback<'a> = &'a (dyn Fn(&str) + Send + Sync);

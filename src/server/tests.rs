@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::Member as ConfigMember;
-use crate::observer::Unobserved;
+use crate::observer::NoopObserver;
 use crate::pb::etcdserverpb::kv_client::KvClient;
 use crate::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use crate::pb::etcdserverpb::watch_client::WatchClient;
@@ -32,7 +32,7 @@ fn config() -> Config {
     Config {
         listen_client: vec![CLIENTS.parse().unwrap()],
         listen_peer,
-        ..Config::of_test(1, vec![member])
+        ..Config::for_test(1, vec![member])
     }
 }
 
@@ -44,51 +44,51 @@ fn start(
     let parts = Parts {
         disk: Disk::simulated(disk.clone()),
         clock: Clock::system(),
-        observer: Arc::new(Unobserved),
+        observer: Arc::new(NoopObserver),
         jwt: None,
         tls: Tls::default(),
     };
     tokio::spawn(run(config, parts, stop))
 }
 
-fn simulate<F: Future<Output = ()> + Send + 'static>(story: F) {
+fn simulate<F: Future<Output = ()> + Send + 'static>(test: F) {
     let machine = Some(("m1", "10.0.0.1"));
-    crate::platform::simulate(1, madsim::Config::default(), machine, || story);
+    crate::platform::simulate(1, madsim::Config::default(), machine, || test);
 }
 
-async fn answers(address: &str) -> bool {
+async fn responds_to_status(address: &str) -> bool {
     let channel = Channel::new(address, ChannelOptions::default());
     let mut client = MaintenanceClient::new(channel);
     client.status(StatusRequest {}).await.is_ok()
 }
 
 #[test]
-fn a_member_serves_until_it_is_told_to_stop() {
+fn member_serves_until_stopped() {
     simulate(async {
         let (stop, stopped) = watch::channel(false);
         let server = start(config(), &SimDisk::new(1), stopped);
         tokio::time::sleep(Duration::from_millis(100)).await;
-        assert!(answers(CLIENTS).await);
+        assert!(responds_to_status(CLIENTS).await);
         stop.send_replace(true);
         assert!(server.await.unwrap().is_ok());
-        assert!(!answers(CLIENTS).await);
+        assert!(!responds_to_status(CLIENTS).await);
     });
 }
 
 #[test]
-fn a_port_in_use_is_named_before_the_disk_is_touched() {
+fn port_in_use_is_reported_before_the_disk_is_touched() {
     simulate(async {
         let _taken = bind(CLIENTS.parse().unwrap()).await.unwrap();
         let (_stop, stopped) = watch::channel(false);
         let disk = SimDisk::new(1);
-        let refused = start(config(), &disk, stopped).await.unwrap().unwrap_err();
-        assert!(refused.to_string().contains(CLIENTS), "{refused}");
+        let error = start(config(), &disk, stopped).await.unwrap().unwrap_err();
+        assert!(error.to_string().contains(CLIENTS), "{error}");
         assert_eq!(disk.counters().writes, 0);
     });
 }
 
 #[test]
-fn another_members_disk_is_refused() {
+fn disk_of_another_member_is_rejected() {
     simulate(async {
         let (stop, stopped) = watch::channel(false);
         let disk = SimDisk::new(1);
@@ -111,9 +111,9 @@ fn another_members_disk_is_refused() {
         grown.members[0].name = "m2".to_owned();
         grown.members[0].peer_address = "10.0.0.2:2380".to_owned();
         let foreign = grown;
-        let refused = start(foreign, &disk, stopped).await.unwrap();
+        let error = start(foreign, &disk, stopped).await.unwrap();
         assert!(matches!(
-            refused,
+            error,
             Err(ServerError::Member(MemberError::Open {
                 cause: StorageError::ForeignCluster { .. },
                 ..
@@ -123,7 +123,7 @@ fn another_members_disk_is_refused() {
 }
 
 #[test]
-fn a_member_whose_disk_fails_ends_with_the_reason() {
+fn disk_write_failure_stops_the_server_with_an_error() {
     simulate(async {
         let (_stop, stopped) = watch::channel(false);
         let disk = SimDisk::new(1);
@@ -136,13 +136,13 @@ fn a_member_whose_disk_fails_ends_with_the_reason() {
             ..PutRequest::default()
         };
         assert!(client.put(put).await.is_err());
-        let ended = server.await.unwrap();
-        assert!(matches!(ended, Err(ServerError::Member(_))), "{ended:?}");
+        let result = server.await.unwrap();
+        assert!(matches!(result, Err(ServerError::Member(_))), "{result:?}");
     });
 }
 
 #[test]
-fn a_read_that_the_disk_does_not_answer_ends_the_member() {
+fn disk_read_failure_stops_the_server_with_an_error() {
     simulate(async {
         let (_stop, stopped) = watch::channel(false);
         let disk = SimDisk::new(1);
@@ -166,21 +166,21 @@ fn a_read_that_the_disk_does_not_answer_ends_the_member() {
             ..RangeRequest::default()
         };
         assert!(client.range(range).await.is_err());
-        let ended = server.await.unwrap();
+        let result = server.await.unwrap();
         assert!(
             matches!(
-                ended,
+                result,
                 Err(ServerError::Member(MemberError::Storage(
                     StorageError::Failed(_)
                 )))
             ),
-            "{ended:?}"
+            "{result:?}"
         );
     });
 }
 
 /// Returns the configuration of member `id` in a three-member cluster on one machine.
-fn trio(id: u64) -> Config {
+fn three_member_config(id: u64) -> Config {
     let members = (1..=3).map(|id| ConfigMember {
         id,
         name: format!("m{id}"),
@@ -189,7 +189,7 @@ fn trio(id: u64) -> Config {
     Config {
         listen_client: vec![client_address(id).parse().unwrap()],
         listen_peer: vec![format!("10.0.0.1:{}", 2380 + 10 * id).parse().unwrap()],
-        ..Config::of_test(id, members.collect())
+        ..Config::for_test(id, members.collect())
     }
 }
 
@@ -206,12 +206,15 @@ async fn leader(address: &str) -> u64 {
 }
 
 #[test]
-fn a_leader_that_is_told_to_stop_hands_over_first() {
+fn leader_transfers_leadership_before_shutdown() {
     simulate(async {
         let (stops, servers): (Vec<_>, Vec<_>) = (1..=3)
             .map(|id| {
                 let (stop, stopped) = watch::channel(false);
-                (stop, start(trio(id), &SimDisk::new(id), stopped))
+                (
+                    stop,
+                    start(three_member_config(id), &SimDisk::new(id), stopped),
+                )
             })
             .unzip();
         let old = loop {
@@ -223,17 +226,20 @@ fn a_leader_that_is_told_to_stop_hands_over_first() {
         };
         let other = client_address(old % 3 + 1);
         // Let the cluster settle. Without a transfer, a new leader would need a full election timeout.
-        tokio::time::sleep(trio(1).election * 3).await;
+        tokio::time::sleep(three_member_config(1).election * 3).await;
         let begun = Instant::now();
-        let place = usize::try_from(old).unwrap() - 1;
-        stops[place].send_replace(true);
+        let index = usize::try_from(old).unwrap() - 1;
+        stops[index].send_replace(true);
         while matches!(leader(&other).await, id if id == old || id == 0) {
-            assert!(begun.elapsed() < trio(1).election / 2, "nobody leads");
+            assert!(
+                begun.elapsed() < three_member_config(1).election / 2,
+                "nobody leads"
+            );
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        while !servers[place].is_finished() {
+        while !servers[index].is_finished() {
             assert!(
-                begun.elapsed() < trio(1).election,
+                begun.elapsed() < three_member_config(1).election,
                 "the old leader is still there"
             );
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -242,7 +248,7 @@ fn a_leader_that_is_told_to_stop_hands_over_first() {
 }
 
 #[test]
-fn open_watches_and_waits_for_locks_end_with_the_member() {
+fn shutdown_ends_open_watches_and_lock_waits() {
     simulate(async {
         let (stop, stopped) = watch::channel(false);
         let server = start(config(), &SimDisk::new(1), stopped);
@@ -256,8 +262,8 @@ fn open_watches_and_waits_for_locks_end_with_the_member() {
         };
         let requests = stream::iter([create]).chain(stream::pending());
         let mut watching = WatchClient::new(channel.clone());
-        let mut answers = watching.watch(requests).await.unwrap().into_inner();
-        assert!(answers.message().await.unwrap().unwrap().created);
+        let mut responses = watching.watch(requests).await.unwrap().into_inner();
+        assert!(responses.message().await.unwrap().unwrap().created);
         let request = LockRequest {
             name: Bytes::from_static(b"l"),
             lease: 0,
@@ -268,8 +274,8 @@ fn open_watches_and_waits_for_locks_end_with_the_member() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         let begun = Instant::now();
         stop.send_replace(true);
-        let code = |ended: Result<(), Status>| ended.unwrap_err().code();
-        assert_eq!(code(answers.message().await.map(drop)), Code::Unavailable);
+        let code = |result: Result<(), Status>| result.unwrap_err().code();
+        assert_eq!(code(responses.message().await.map(drop)), Code::Unavailable);
         assert_eq!(code(waiting.await.unwrap().map(drop)), Code::Unavailable);
         assert!(server.await.unwrap().is_ok());
         assert!(

@@ -1,10 +1,10 @@
 //! The state transition, [`State::apply`]. It checks whether an entry is permitted at its log position, executes it,
 //! and adds the outcome to the digest. A rejected entry changes only the applied index and the digest.
 
+use super::auth_requirement::AuthRequirement;
 use super::command::{Caller, Command, Identity, MemberOp, Op};
-use super::effects::Effects;
-use super::gate::Gate;
-use super::outcome::{Applied, ApplyError, Response, Write};
+use super::effects::ApplyEffects;
+use super::outcome::{AppliedEntry, ApplyError, Response, Write};
 use super::{ReadError, State, ValueError, Values, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
@@ -22,14 +22,14 @@ impl State {
         term: u64,
         command: Option<Command>,
         values: &dyn Values,
-    ) -> Result<Applied, ValueError> {
+    ) -> Result<AppliedEntry, ValueError> {
         assert_eq!(
             index,
             self.applied_index + 1,
             "entries arrive once and in order"
         );
         let auth_revision_before = self.auth.revision();
-        let mut effects = Effects::default();
+        let mut effects = ApplyEffects::default();
         let executed = match command {
             Some(command) => self.execute(index, command, values, &mut effects),
             None => Ok(Response::Done),
@@ -37,9 +37,9 @@ impl State {
         let result = match executed {
             Ok(response) => Ok(response),
             Err(ReadError::Value(error)) => return Err(error),
-            Err(ReadError::Refused(refusal)) => {
+            Err(ReadError::Refused(rejection)) => {
                 assert!(effects.is_empty(), "a refused entry does nothing");
-                Err(refusal)
+                Err(rejection)
             }
         };
         assert!(
@@ -49,9 +49,9 @@ impl State {
         // Rejected entries advance the applied index too. Skipping one would make the replicas diverge.
         self.applied_index = index;
         self.applied_term = term;
-        let Effects { writes, events } = effects;
+        let ApplyEffects { writes, events } = effects;
         let revision = self.kv.revision;
-        let applied = Applied {
+        let applied = AppliedEntry {
             index,
             revision,
             result,
@@ -67,7 +67,7 @@ impl State {
         index: u64,
         command: Command,
         values: &dyn Values,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<Response, ReadError> {
         let Command {
             request_id: _,
@@ -75,7 +75,7 @@ impl State {
             op,
         } = command;
         // Check permissions before the operation's own validation.
-        if !decided_early(&op, &caller) && !is_unguarded(&op) {
+        if !planted_checked_before_apply(&op, &caller) && !planted_skips_admin_check(&op) {
             self.permit(&caller, &op)?;
         }
         self.check_alarms(&op)?;
@@ -109,7 +109,7 @@ impl State {
                     kv::revoke_lease(&mut self.kv, id, values, effects)?;
                 }
             }
-            Op::LeaseCheckpoint(left) => self.kv.leases.checkpoint(&left, effects),
+            Op::LeaseCheckpoint(remaining) => self.kv.leases.checkpoint(&remaining, effects),
             Op::Member(op) => return Ok(self.change_members(&caller, op, effects)?),
             Op::Authenticate(login) => return Ok(auth.authenticate(index, login, effects)?),
             Op::AuthEnable => auth.enable(effects)?,
@@ -149,7 +149,7 @@ impl State {
         &mut self,
         caller: &Caller,
         op: MemberOp,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<Response, ApplyError> {
         if let MemberOp::Alarm(change) = &op
             && caller.identity == Identity::Internal
@@ -172,7 +172,7 @@ impl State {
     /// [`ApplyError::AuthOldRevision`] (key-value requests with a JWT), [`ApplyError::UserNotFound`] (admin requests),
     /// [`ApplyError::PermissionDenied`].
     pub fn permit(&self, caller: &Caller, op: &Op) -> Result<(), ApplyError> {
-        let gate = match op {
+        let requirement = match op {
             Op::Put(put) => return self.auth.access(caller)?.put(put, &self.kv.leases),
             Op::DeleteRange(delete) => return self.auth.access(caller)?.delete_range(delete),
             Op::Txn(txn) => return self.auth.access(caller)?.txn(txn, &self.kv.leases),
@@ -193,42 +193,44 @@ impl State {
                 };
             }
             Op::V2(command) => {
-                let is_clusters = matches!(command.op, v2::Op::Expire(_));
-                return match is_clusters && caller.identity != Identity::Internal {
+                let is_internal_only = matches!(command.op, v2::Op::Expire(_));
+                return match is_internal_only && caller.identity != Identity::Internal {
                     true => Err(ApplyError::PermissionDenied),
                     false => Ok(()),
                 };
             }
-            Op::Authenticate(_) => const { Gate::of("Authenticate") },
-            Op::LeaseGrant(_) => const { Gate::of("LeaseGrant") },
-            Op::Compact(_) => const { Gate::of("Compact") },
-            Op::AuthEnable => const { Gate::of("AuthEnable") },
-            Op::AuthDisable => const { Gate::of("AuthDisable") },
-            Op::UserAdd(_) => const { Gate::of("UserAdd") },
-            Op::UserDelete(_) => const { Gate::of("UserDelete") },
-            Op::UserChangePassword(..) => const { Gate::of("UserChangePassword") },
-            Op::UserGrantRole(..) => const { Gate::of("UserGrantRole") },
-            Op::UserRevokeRole(..) => const { Gate::of("UserRevokeRole") },
-            Op::RoleAdd(_) => const { Gate::of("RoleAdd") },
-            Op::RoleDelete(_) => const { Gate::of("RoleDelete") },
-            Op::RoleGrantPermission(..) => const { Gate::of("RoleGrantPermission") },
-            Op::RoleRevokePermission(..) => const { Gate::of("RoleRevokePermission") },
-            Op::Member(MemberOp::Add(_)) => const { Gate::of("MemberAdd") },
-            Op::Member(MemberOp::Remove(_)) => const { Gate::of("MemberRemove") },
-            Op::Member(MemberOp::Update(..)) => const { Gate::of("MemberUpdate") },
-            Op::Member(MemberOp::Promote(_)) => const { Gate::of("MemberPromote") },
+            Op::Authenticate(_) => const { AuthRequirement::of("Authenticate") },
+            Op::LeaseGrant(_) => const { AuthRequirement::of("LeaseGrant") },
+            Op::Compact(_) => const { AuthRequirement::of("Compact") },
+            Op::AuthEnable => const { AuthRequirement::of("AuthEnable") },
+            Op::AuthDisable => const { AuthRequirement::of("AuthDisable") },
+            Op::UserAdd(_) => const { AuthRequirement::of("UserAdd") },
+            Op::UserDelete(_) => const { AuthRequirement::of("UserDelete") },
+            Op::UserChangePassword(..) => const { AuthRequirement::of("UserChangePassword") },
+            Op::UserGrantRole(..) => const { AuthRequirement::of("UserGrantRole") },
+            Op::UserRevokeRole(..) => const { AuthRequirement::of("UserRevokeRole") },
+            Op::RoleAdd(_) => const { AuthRequirement::of("RoleAdd") },
+            Op::RoleDelete(_) => const { AuthRequirement::of("RoleDelete") },
+            Op::RoleGrantPermission(..) => const { AuthRequirement::of("RoleGrantPermission") },
+            Op::RoleRevokePermission(..) => const { AuthRequirement::of("RoleRevokePermission") },
+            Op::Member(MemberOp::Add(_)) => const { AuthRequirement::of("MemberAdd") },
+            Op::Member(MemberOp::Remove(_)) => const { AuthRequirement::of("MemberRemove") },
+            Op::Member(MemberOp::Update(..)) => const { AuthRequirement::of("MemberUpdate") },
+            Op::Member(MemberOp::Promote(_)) => const { AuthRequirement::of("MemberPromote") },
             // Members raise alarms themselves.
-            Op::Member(MemberOp::Alarm(_)) if caller.identity == Identity::Internal => Gate::Open,
+            Op::Member(MemberOp::Alarm(_)) if caller.identity == Identity::Internal => {
+                AuthRequirement::Open
+            }
             // Any user may list alarms, but only an admin may change them.
-            Op::Member(MemberOp::Alarm(_)) => Gate::Admin,
+            Op::Member(MemberOp::Alarm(_)) => AuthRequirement::Admin,
         };
-        self.pass(gate, caller)
+        self.check_requirement(requirement, caller)
     }
 }
 
 /// Planted bug: whether apply skips the permission check because the member that received the request has already made
 /// it.
-fn decided_early(op: &Op, caller: &Caller) -> bool {
+fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
         || (!is_data && planted(Bug::CheckAtApiLayerB))
@@ -236,13 +238,13 @@ fn decided_early(op: &Op, caller: &Caller) -> bool {
 }
 
 /// Planted bug: whether apply skips the admin check for a compaction, an alarm or a membership change.
-fn is_unguarded(op: &Op) -> bool {
+fn planted_skips_admin_check(op: &Op) -> bool {
     planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::folded_store::FoldedStore;
+    use super::super::tests::memory_store::MemoryStore;
     use super::super::*;
 
     fn put(key: &'static str, value: &'static str) -> Option<Command> {
@@ -262,14 +264,14 @@ mod tests {
         let mut state = State::restore(Image::default());
         for (index, entry) in (1..).zip(entries) {
             state
-                .apply(index, 1, entry, &FoldedStore::default())
+                .apply(index, 1, entry, &MemoryStore::default())
                 .unwrap();
         }
         state.meta().digest
     }
 
     #[test]
-    fn the_digest_tells_logs_apart() {
+    fn digest_is_deterministic_and_differs_between_logs() {
         let enable = Command {
             request_id: 1,
             caller: Caller::ANONYMOUS,
@@ -299,9 +301,9 @@ mod tests {
     }
 
     #[test]
-    fn raft_entries_are_counted() {
+    fn empty_raft_entry_advances_applied_index_and_term() {
         let mut state = State::restore(Image::default());
-        let applied = state.apply(1, 3, None, &FoldedStore::default()).unwrap();
+        let applied = state.apply(1, 3, None, &MemoryStore::default()).unwrap();
         assert_eq!((applied.index, applied.result), (1, Ok(Response::Done)));
         assert_eq!(
             (state.meta().applied_index, state.meta().applied_term),
@@ -311,10 +313,10 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "entries arrive once and in order")]
-    fn an_entry_is_not_applied_twice() {
+    fn applying_the_same_index_twice_panics() {
         let mut state = State::restore(Image::default());
         for _ in 0..2 {
-            let _ = state.apply(1, 1, None, &FoldedStore::default());
+            let _ = state.apply(1, 1, None, &MemoryStore::default());
         }
     }
 }

@@ -5,7 +5,8 @@ use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, To
 pub(super) use super::fingerprint::Fingerprint;
 use super::name::{RoleName, UserName};
 use super::outcome::{
-    Applied, ApplyError, Deleted, Found, KeyValue, Response, TxnOpResponse, TxnResponse, Write,
+    AppliedEntry, ApplyError, DeleteResult, KeyValue, RangeResult, Response, TxnOpResponse,
+    TxnResponse, Write,
 };
 use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, Meta, TokenRecord, UserRecord,
@@ -13,7 +14,7 @@ use super::record::{
 
 /// Returns the running digest after an entry with the outcome `applied`. `meta` describes the state after the entry,
 /// but still holds the previous digest.
-pub(super) fn of_entry(meta: &Meta, applied: &Applied) -> u64 {
+pub(super) fn of_entry(meta: &Meta, applied: &AppliedEntry) -> u64 {
     let mut fingerprint = Fingerprint::default();
     fingerprint.number(meta.digest);
     fingerprint.number(applied.index);
@@ -222,9 +223,9 @@ impl Fingerprint {
                 self.tag(0);
                 self.response(response);
             }
-            Err(refusal) => {
+            Err(error) => {
                 self.tag(1);
-                self.tag(refusal_number(refusal));
+                self.tag(error_code(error));
             }
         }
     }
@@ -264,8 +265,8 @@ impl Fingerprint {
             // The changes of a successful v2 command are hashed with the entry's writes.
             Response::V2(result) => {
                 self.tag(10);
-                self.optional(result.as_ref().err(), |fingerprint, refusal| {
-                    fingerprint.text(&refusal.to_string());
+                self.optional(result.as_ref().err(), |fingerprint, error| {
+                    fingerprint.text(&error.to_string());
                 });
             }
             Response::ClusterVersion(version) => {
@@ -289,7 +290,7 @@ impl Fingerprint {
         self.length(txn.responses.len());
         for response in &txn.responses {
             match response {
-                TxnOpResponse::Range(Found { kvs, more, count }) => {
+                TxnOpResponse::Range(RangeResult { kvs, more, count }) => {
                     self.tag(0);
                     self.key_values(kvs);
                     self.flag(*more);
@@ -311,7 +312,7 @@ impl Fingerprint {
         }
     }
 
-    fn deleted(&mut self, deleted: &Deleted) {
+    fn deleted(&mut self, deleted: &DeleteResult) {
         self.signed(deleted.deleted);
         self.key_values(&deleted.prev_kvs);
     }
@@ -341,8 +342,8 @@ impl Fingerprint {
 }
 
 /// Returns the number that represents an error in the digest. Append new numbers and never change existing ones.
-fn refusal_number(refusal: &ApplyError) -> u8 {
-    match refusal {
+fn error_code(error: &ApplyError) -> u8 {
+    match error {
         ApplyError::UserEmpty => 0,
         ApplyError::InvalidAuthToken => 1,
         ApplyError::AuthOldRevision => 2,

@@ -4,14 +4,14 @@ use super::outcome::{Event, Write};
 
 /// The store writes and watch events of one entry, both in order. Empty for a rejected entry.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
+pub(super) struct ApplyEffects {
     /// Changes that the store must persist.
     pub(super) writes: Vec<Write>,
     /// Events for watchers.
     pub(super) events: Vec<Event>,
 }
 
-impl Effects {
+impl ApplyEffects {
     /// Whether the entry produced no writes and no events.
     pub(super) fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.events.is_empty()

@@ -55,7 +55,7 @@ impl KeyRange {
     }
 
     /// Planted bug: extends the interval to include its exclusive end key.
-    pub(super) fn with_its_end(self) -> KeyRange {
+    pub(super) fn planted_include_end(self) -> KeyRange {
         let end = match self.end {
             UpperBound::Before(end) => KeyRange::single(&end).end,
             UpperBound::Open => UpperBound::Open,
@@ -110,7 +110,7 @@ impl RawRange {
 
     /// Returns the interval that a permission on this range grants. Returns `None` for an empty key or an empty range,
     /// which etcd rejects since 3.5.8.
-    pub(super) fn granted(&self) -> Option<KeyRange> {
+    pub(super) fn granted_interval(&self) -> Option<KeyRange> {
         let interval = self.interval();
         (!self.key.is_empty() && !interval.is_empty()).then_some(interval)
     }

@@ -2,7 +2,7 @@
 //! proposes.
 
 use super::command::LeaseGrant;
-use super::effects::Effects;
+use super::effects::ApplyEffects;
 use super::outcome::{ApplyError, Write};
 use super::record::LeaseRecord;
 use bytes::Bytes;
@@ -72,7 +72,7 @@ impl Leases {
         &mut self,
         index: u64,
         grant: LeaseGrant,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let LeaseGrant { id, ttl } = grant;
         if id == 0 {
@@ -94,7 +94,7 @@ impl Leases {
     }
 
     /// Renews a lease at log index `index`. Returns its full TTL, or `None` if the lease does not exist.
-    pub(super) fn renew(&mut self, index: u64, id: i64, effects: &mut Effects) -> Option<i64> {
+    pub(super) fn renew(&mut self, index: u64, id: i64, effects: &mut ApplyEffects) -> Option<i64> {
         let lease = LeaseRecord {
             remaining_ttl: 0,
             renewed_index: index,
@@ -105,8 +105,8 @@ impl Leases {
     }
 
     /// Records the remaining TTL of each listed lease. Leases that no longer exist are ignored.
-    pub(super) fn checkpoint(&mut self, left: &[(i64, i64)], effects: &mut Effects) {
-        for (id, remaining_ttl) in left {
+    pub(super) fn checkpoint(&mut self, remaining: &[(i64, i64)], effects: &mut ApplyEffects) {
+        for (id, remaining_ttl) in remaining {
             if let Some(lease) = self.get(*id) {
                 let lease = LeaseRecord {
                     remaining_ttl: *remaining_ttl,
@@ -118,12 +118,12 @@ impl Leases {
     }
 
     /// Removes a lease whose keys have been deleted.
-    pub(super) fn remove(&mut self, id: i64, effects: &mut Effects) {
+    pub(super) fn remove(&mut self, id: i64, effects: &mut ApplyEffects) {
         assert!(self.keys(id).next().is_none(), "a key outlives its lease");
         self.write(id, None, effects);
     }
 
-    fn write(&mut self, id: i64, lease: Option<LeaseRecord>, effects: &mut Effects) {
+    fn write(&mut self, id: i64, lease: Option<LeaseRecord>, effects: &mut ApplyEffects) {
         match lease {
             Some(lease) => self.records.insert(id, lease),
             None => self.records.remove(&id),

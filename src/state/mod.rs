@@ -15,11 +15,11 @@
 
 mod apply;
 mod auth;
+mod auth_requirement;
 mod command;
 mod digest;
 mod effects;
 mod fingerprint;
-mod gate;
 mod key_range;
 mod kv;
 mod lease;
@@ -35,26 +35,28 @@ mod version;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use auth::{role_row, whole_roles};
+pub(crate) use auth::{merge_role_rows, role_row};
+pub use auth_requirement::{AuthRequirement, CALLS, CallerClass};
 pub use command::*;
-pub use gate::{CALLS, Gate, Who};
-pub(crate) use kv::Sweep;
+pub(crate) use kv::CompactionSweep;
 pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
 pub use values::{ReadError, ValueError, Values};
-pub use version::{NotAVersion, Version};
+pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
-use auth::{Access, AuthStore};
+use auth::{AuthStore, KeyAccess};
 use bytes::Bytes;
 use fingerprint::Fingerprint;
 use kv::KvIndex;
 use lease::Leases;
-use members::Members;
+use members::MemberTable;
 use std::collections::BTreeMap;
 use v2::V2;
+
+pub use crate::deprecated::state::*;
 
 /// Replicated state at one log index.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,7 +67,7 @@ pub struct State {
     version: Version,
     auth: AuthStore,
     kv: KvIndex,
-    members: Members,
+    members: MemberTable,
     v2: V2,
 }
 
@@ -105,29 +107,33 @@ impl State {
                 Leases::restore(leases),
                 history,
             ),
-            members: Members::restore(members),
+            members: MemberTable::restore(members),
             v2: V2::restore(v2),
         }
     }
 
     /// Planted bug: users that exist in `before` keep the cached permissions they had there.
-    pub(crate) fn keep_rights_of(&mut self, before: &State) {
-        self.auth.keep_rights_of(&before.auth);
+    pub(crate) fn planted_keep_stale_permissions(&mut self, before: &State) {
+        self.auth.planted_keep_stale_permissions(&before.auth);
     }
 
     /// Planted bug: clears the cached permissions of every user. Admins stay admins.
-    pub(crate) fn forget_rights(&mut self) {
-        self.auth.forget_rights();
+    pub(crate) fn planted_clear_permissions(&mut self) {
+        self.auth.planted_clear_permissions();
     }
 
     /// Starts a sweep that removes the versions made obsolete by the latest compaction.
-    pub(crate) fn begin_sweep(&self) -> Sweep {
-        Sweep::new(&self.kv)
+    pub(crate) fn begin_sweep(&self) -> CompactionSweep {
+        CompactionSweep::new(&self.kv)
     }
 
     /// Advances `sweep` by examining at most `budget` versions. Returns the removed versions, which the store can then
     /// delete, oldest version of each key first. The observable state does not change.
-    pub(crate) fn sweep(&mut self, sweep: &mut Sweep, budget: &mut usize) -> Vec<KvRevision> {
+    pub(crate) fn sweep(
+        &mut self,
+        sweep: &mut CompactionSweep,
+        budget: &mut usize,
+    ) -> Vec<KvRevision> {
         sweep.step(&mut self.kv, budget)
     }
 
@@ -157,7 +163,7 @@ impl State {
             version: self.version,
             ..Meta::default()
         };
-        self.auth.describe(&mut meta);
+        self.auth.fill_meta(&mut meta);
         meta
     }
 
@@ -171,7 +177,7 @@ impl State {
         caller: &Caller,
         range: &Range,
         values: &dyn Values,
-    ) -> Result<Found, ReadError> {
+    ) -> Result<RangeResult, ReadError> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
     }
@@ -229,7 +235,7 @@ impl State {
     /// has changed since the watch was opened, and [`ApplyError::PermissionDenied`] if the caller may no longer read
     /// the range.
     pub fn permit_open_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
-        self.auth.lasting_access(caller)?.read(range)
+        self.auth.long_running_access(caller)?.read(range)
     }
 
     /// Checks that a caller may keep waiting for a lock or election. The caller must be able to read the range `queue`
@@ -243,7 +249,7 @@ impl State {
         queue: &RawRange,
         key: &Bytes,
     ) -> Result<(), ApplyError> {
-        let access = self.auth.lasting_access(caller)?;
+        let access = self.auth.long_running_access(caller)?;
         access.read(queue)?;
         if planted(Bug::LockOutlivesPermission) {
             return Ok(());
@@ -256,8 +262,8 @@ impl State {
     ///
     /// # Errors
     /// Returns the same errors as [`State::permit_open_watch`], except that key permissions are not checked.
-    pub fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
-        self.auth.lasting_caller(caller)
+    pub fn revalidate_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
+        self.auth.revalidate_caller(caller)
     }
 
     /// Returns the lease `id` if it exists. If `keys` is set, also returns the attached keys, which requires permission
@@ -341,7 +347,7 @@ impl State {
         &self,
         caller: &Caller,
         id: i64,
-        may: fn(&Access<'_>, &RawRange) -> Result<(), ApplyError>,
+        may: fn(&KeyAccess<'_>, &RawRange) -> Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
         let mut keys = self.kv.leases.keys(id).peekable();
         if self.auth.is_unrestricted(caller)? || keys.peek().is_none() {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 /// The result, store writes and watch events of one applied entry.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Applied {
+pub struct AppliedEntry {
     /// The entry's log index.
     pub index: u64,
     /// Key-value revision after the entry, for the response header.
@@ -28,7 +28,7 @@ pub enum Response {
     /// Response to [`super::command::Put`]: the previous pair, if it was requested and exists.
     Put(Option<KeyValue>),
     /// Response to [`super::command::DeleteRange`].
-    DeleteRange(Deleted),
+    DeleteRange(DeleteResult),
     /// Response to [`super::command::Txn`].
     Txn(TxnResponse),
     /// Response to a login with a simple token: the key of the new token.
@@ -46,14 +46,14 @@ pub enum Response {
     /// Response to a lease renewal: the full TTL in seconds, or `None` if the lease does not exist.
     LeaseRenewed(Option<i64>),
     /// Response to a v2 command. It includes v2 errors, which have their own codes and texts.
-    V2(Result<v2::Done, v2::Refusal>),
+    V2(Result<v2::V2Response, v2::V2Rejection>),
     /// Response to a cluster version change: the cluster version after the entry.
     ClusterVersion(Version),
 }
 
 /// Result of deleting a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Deleted {
+pub struct DeleteResult {
     /// Number of deleted keys.
     pub deleted: i64,
     /// The deleted key-value pairs, if they were requested.
@@ -62,7 +62,7 @@ pub struct Deleted {
 
 /// Result of a range read.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
+pub struct RangeResult {
     /// The key-value pairs, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
     /// Whether the limit cut off further pairs.
@@ -84,11 +84,11 @@ pub struct TxnResponse {
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnOpResponse {
     /// Result of a range read.
-    Range(Found),
+    Range(RangeResult),
     /// Result of a put: the previous pair, if it was requested and exists.
     Put(Option<KeyValue>),
     /// Result of a deletion.
-    DeleteRange(Deleted),
+    DeleteRange(DeleteResult),
     /// Result of a nested transaction.
     Txn(TxnResponse),
 }

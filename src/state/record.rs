@@ -151,13 +151,15 @@ pub struct Meta {
 impl Meta {
     /// Amount added to the auth revision and the epochs when a backup is restored. It exceeds any realistic number of
     /// auth changes made after the backup.
-    const RESTORED_BY: u64 = 1 << 32;
+    const RESTORE_REVISION_BUMP: u64 = 1 << 32;
 
     /// Returns the initial metadata of a cluster that is restored from a backup. All credentials are invalidated: those
     /// issued after the backup must not become valid again, and older ones may have been revoked by changes that the
     /// backup lacks.
     pub(crate) fn restored(self) -> Meta {
-        let auth_revision = self.auth_revision.saturating_add(Meta::RESTORED_BY);
+        let auth_revision = self
+            .auth_revision
+            .saturating_add(Meta::RESTORE_REVISION_BUMP);
         Meta {
             auth_revision,
             epoch_floor: auth_revision,

@@ -149,7 +149,7 @@ impl From<redb::Error> for StorageError {
         match error {
             redb::Error::Corrupted(what) => StorageError::Corrupt { what },
             // The read itself succeeded, but the data is not a valid database.
-            redb::Error::Io(error) if is_about_content(&error) => {
+            redb::Error::Io(error) if indicates_corruption(&error) => {
                 StorageError::corrupt(error.to_string())
             }
             other => StorageError::Failed(Box::new(other)),
@@ -157,7 +157,7 @@ impl From<redb::Error> for StorageError {
     }
 }
 
-fn is_about_content(error: &io::Error) -> bool {
+fn indicates_corruption(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof

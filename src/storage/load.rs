@@ -2,7 +2,7 @@
 
 use super::blobs::{BlobRef, split};
 use super::entry::decode_entry_row;
-use super::sealed::{RowKey, SealedTable, unseal};
+use super::row_checksum::{ChecksummedTable, RowKey, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, KV_STAGED, LEASES, LOG, MEMBER_KEY, MEMBERS, META,
@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 
 /// The expected owner of a store, and the initial contents for a new one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Identity<'a> {
+pub(crate) struct StoreIdentity<'a> {
     /// Cluster id, or 0 for a member that joined an existing cluster and takes the id from its store.
     pub(crate) cluster_id: u64,
     /// Member id.
@@ -36,14 +36,14 @@ pub(crate) struct Identity<'a> {
     pub(crate) version: Version,
     /// Whether a new store may be created. This is false until the peers have been asked whether this member has run
     /// before.
-    pub(crate) may_begin: bool,
+    pub(crate) may_create: bool,
     /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
 }
 
 /// The state that is read from a store when it is opened.
 #[derive(Debug)]
-pub(crate) struct Loaded {
+pub(crate) struct LoadedStore {
     /// Id of the cluster that owns the store.
     pub(crate) cluster_id: u64,
     /// Id of the member that owns the store.
@@ -69,18 +69,18 @@ pub(crate) struct Loaded {
     pub(crate) commit: u64,
     /// Number of the latest transaction that the store or its write-ahead log (journal) held before opening, which adds
     /// one more.
-    pub(crate) found: u64,
+    pub(crate) recovered_commit: u64,
     /// Whether the store is new although a used journal already existed.
-    pub(crate) orphaned: bool,
+    pub(crate) has_orphaned_journal: bool,
     /// Whether this open created the store.
     pub(crate) created: bool,
     /// Total size in bytes of all key versions.
-    pub(super) kept: u64,
+    pub(super) kv_bytes: u64,
 }
 
 /// The store's commit position. It determines which journal matches the store and which of its records need replaying.
 #[derive(Clone, Copy)]
-pub(super) struct Newest {
+pub(super) struct StorePosition {
     pub(super) store_id: u64,
     /// Number of the latest transaction, or 0 for a new store.
     pub(super) commit: u64,
@@ -92,27 +92,30 @@ pub(super) struct Newest {
     pub(super) witness: Option<BlobRef>,
 }
 
-impl Newest {
+impl StorePosition {
     /// Returns whether the store records what its journal and blob file must contain. Older server versions leave
     /// `journaled` stale.
-    fn knows_others(self) -> bool {
+    fn tracks_side_files(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Returns whether a journal that has reached transaction `newest` can belong to this store. `is_known` is whether
+    /// Returns whether a journal that has reached transaction `newest` can belong to this store. `has_generation` is whether
     /// the journal has a record or mark of the store's generation.
-    pub(super) fn allows(self, is_known: bool, newest: u64) -> bool {
-        !self.knows_others() || is_known && newest >= self.journaled
+    pub(super) fn accepts_journal(self, has_generation: bool, newest: u64) -> bool {
+        !self.tracks_side_files() || has_generation && newest >= self.journaled
     }
 }
 
 /// Checks the store's format and owner, and reads its commit position.
-pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<Newest, StorageError> {
+pub(super) fn read_position(
+    database: &Database,
+    identity: &StoreIdentity<'_>,
+) -> Result<StorePosition, StorageError> {
     let store = database.begin_read()?;
     let meta = match store.open_table(META) {
         Ok(meta) if meta.get(FORMAT_KEY)?.is_some() => MetaTable(meta),
         Ok(_) | Err(TableError::TableDoesNotExist(_)) => {
-            return Ok(Newest {
+            return Ok(StorePosition {
                 store_id: identity.new_store_id,
                 commit: 0,
                 generation: 0,
@@ -124,15 +127,18 @@ pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<New
     };
     // Check the owner first, so that nothing is written to another member's store.
     check_identity(&store, &meta, identity)?;
-    let newest = Newest {
+    let position = StorePosition {
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
         generation: meta.number(GENERATION_KEY)?,
-        journaled: meta.number_if_any(JOURNALED_KEY)?,
+        journaled: meta.number_or_zero(JOURNALED_KEY)?,
         witness: meta.witness()?,
     };
-    let witness = newest.witness.filter(|_| newest.knows_others());
-    Ok(Newest { witness, ..newest })
+    let witness = position.witness.filter(|_| position.tracks_side_files());
+    Ok(StorePosition {
+        witness,
+        ..position
+    })
 }
 
 /// Returns the index of the last log entry.
@@ -150,9 +156,9 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
 /// blobs that rows refer to, without reading them.
 pub(super) fn load(
     database: &Database,
-    found: u64,
+    recovered_commit: u64,
     created: bool,
-) -> Result<(Loaded, Vec<BlobRef>), StorageError> {
+) -> Result<(LoadedStore, Vec<BlobRef>), StorageError> {
     let store = database.begin_read()?;
     let meta = MetaTable::open(&store)?;
     let first_index = meta.number(FIRST_INDEX_KEY)?;
@@ -165,8 +171,8 @@ pub(super) fn load(
     let mut used = staged_blobs(&store)?;
     used.extend(meta.witness()?);
     let (last_index, terms, log_size) = scan_log(&store, first_index, before, &mut used)?;
-    let (image, kept) = stored_image(&store, &mut used)?;
-    let loaded = Loaded {
+    let (image, kv_bytes) = stored_image(&store, &mut used)?;
+    let loaded = LoadedStore {
         cluster_id: meta.number(CLUSTER_KEY)?,
         member_id: meta.number(MEMBER_KEY)?,
         conf_state: record::conf_state(&image.members),
@@ -178,10 +184,10 @@ pub(super) fn load(
         log_size,
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
-        found,
-        orphaned: false,
+        recovered_commit,
+        has_orphaned_journal: false,
         created,
-        kept,
+        kv_bytes,
     };
     check_indices(&loaded)?;
     check_history(&loaded.image)?;
@@ -189,7 +195,7 @@ pub(super) fn load(
 }
 
 /// Checks that the applied index and term are consistent with the commit index and the log.
-fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
+fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     let (first, last) = (loaded.first_index, loaded.last_index);
     let commit = loaded.hard_state.commit;
     let Meta {
@@ -212,8 +218,8 @@ fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
             "applied up to {applied}, the log begins at {first}"
         )));
     }
-    let begun = loaded.terms.iter().rev();
-    let in_log = begun.clone().find(|(start, _)| *start <= applied);
+    let term_starts = loaded.terms.iter().rev();
+    let in_log = term_starts.clone().find(|(start, _)| *start <= applied);
     match in_log {
         Some((_, term)) if *term != applied_term => Err(StorageError::corrupt(format!(
             "entry {applied} was applied with term {applied_term} and has term {term} in the log"
@@ -225,10 +231,10 @@ fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
 /// Checks that every uncompacted revision has its changes, numbered from 0, and that none is above the current
 /// revision.
 fn check_history(image: &Image) -> Result<(), StorageError> {
-    let mut revisions = Revisions::after(image.meta.compact_revision);
-    let kept = image.history.keys();
-    for at in kept.filter(|at| at.main > image.meta.compact_revision.max(1)) {
-        revisions.follow(*at)?;
+    let mut revisions = RevisionSequence::after(image.meta.compact_revision);
+    let revision_keys = image.history.keys();
+    for at in revision_keys.filter(|at| at.main > image.meta.compact_revision.max(1)) {
+        revisions.advance(*at)?;
     }
     let (newest, last) = (image.meta.kv_revision, revisions.newest());
     if last != newest {
@@ -240,16 +246,16 @@ fn check_history(image: &Image) -> Result<(), StorageError> {
 }
 
 /// Checks that a sequence of revisions has no gaps.
-pub(super) struct Revisions {
+pub(super) struct RevisionSequence {
     expected: KvRevision,
 }
 
-impl Revisions {
+impl RevisionSequence {
     /// Starts a sequence at the first revision above `compacted`.
-    pub(super) fn after(compacted: i64) -> Revisions {
+    pub(super) fn after(compacted: i64) -> RevisionSequence {
         // Revision 1 is the empty store and has no changes.
         let main = compacted.max(1) + 1;
-        Revisions {
+        RevisionSequence {
             expected: KvRevision { main, sub: 0 },
         }
     }
@@ -258,7 +264,7 @@ impl Revisions {
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if `at` leaves a gap.
-    pub(super) fn follow(&mut self, at: KvRevision) -> Result<(), StorageError> {
+    pub(super) fn advance(&mut self, at: KvRevision) -> Result<(), StorageError> {
         let expected = self.expected;
         let next = KvRevision {
             main: expected.main + 1,
@@ -290,7 +296,7 @@ impl Revisions {
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
-    identity: &Identity<'_>,
+    identity: &StoreIdentity<'_>,
 ) -> Result<(), StorageError> {
     // Check the format first, because no other row of a newer format can be relied on.
     let (found, known) = (meta.format()?, FORMAT);
@@ -316,10 +322,10 @@ fn check_identity(
         return Ok(());
     }
     let mut members = identity.members.iter();
-    let asked = members.find(|(id, _)| *id == identity.member_id);
+    let configured = members.find(|(id, _)| *id == identity.member_id);
     let stored = self::members(store)?.remove(&member.0);
-    if let (Some((_, asked)), Some(stored)) = (asked, &stored)
-        && asked.shares_name_or_url(stored)
+    if let (Some((_, configured)), Some(stored)) = (configured, &stored)
+        && configured.shares_name_or_url(stored)
     {
         return Ok(());
     }
@@ -332,7 +338,7 @@ fn check_identity(
 }
 
 /// The first log index of each term, as `(index, term)` pairs.
-type Terms = Vec<(u64, u64)>;
+type TermStarts = Vec<(u64, u64)>;
 
 /// Scans the log for its last index, its size and the start of each term, so that raft's term lookups never need the
 /// disk.
@@ -341,14 +347,14 @@ fn scan_log(
     first_index: u64,
     before: Option<(u64, u64)>,
     used: &mut Vec<BlobRef>,
-) -> Result<(u64, Terms, LogSize), StorageError> {
+) -> Result<(u64, TermStarts, LogSize), StorageError> {
     let mut last_index = first_index - 1;
     let mut size = LogSize::default();
-    let mut terms: Terms = before.into_iter().collect();
+    let mut terms: TermStarts = before.into_iter().collect();
     for row in store.open_table(LOG)?.iter()? {
         let (index, value) = row?;
         let index = index.value();
-        let (entry, blob) = decode_entry_row(index, unseal(LOG, &index, value.value())?)?;
+        let (entry, blob) = decode_entry_row(index, verify_checksum(LOG, &index, value.value())?)?;
         if entry.index != last_index + 1 {
             return Err(StorageError::corrupt(format!(
                 "log entry {} follows {last_index}",
@@ -386,12 +392,12 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
 /// Returns the blobs that the rows of `table` refer to. Damaged rows are skipped.
 pub(super) fn blobs_in<K: RowKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
-    sealed_as: SealedTable<K>,
+    checksum_table: ChecksummedTable<K>,
 ) -> Result<Vec<BlobRef>, StorageError> {
     let mut blobs = Vec::new();
     for row in table.iter()? {
         let (key, row) = row?;
-        let row = unseal(sealed_as, &key.value(), row.value()).and_then(split);
+        let row = verify_checksum(checksum_table, &key.value(), row.value()).and_then(split);
         blobs.extend(row.ok().and_then(|(blob, _)| blob));
     }
     Ok(blobs)
@@ -408,14 +414,14 @@ pub(super) fn stored_image(
 }
 
 /// A read or write transaction from which tables can be opened for reading.
-pub(super) trait Opens {
+pub(super) trait TableSource {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
     ) -> Result<impl ReadableTable<K, &'static [u8]>, TableError>;
 }
 
-impl Opens for ReadTransaction {
+impl TableSource for ReadTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -424,7 +430,7 @@ impl Opens for ReadTransaction {
     }
 }
 
-impl Opens for WriteTransaction {
+impl TableSource for WriteTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -434,7 +440,10 @@ impl Opens for WriteTransaction {
 }
 
 /// Reads the replicated state without its key versions, using `meta` as its metadata.
-pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Image, StorageError> {
+pub(super) fn load_without_versions(
+    store: &impl TableSource,
+    meta: Meta,
+) -> Result<Image, StorageError> {
     let mut image = Image {
         meta,
         ..Image::default()
@@ -465,11 +474,11 @@ pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Im
 
 /// Reads the replicated state like [`stored_image`], but uses `meta` as its metadata.
 pub(super) fn load_image(
-    store: &impl Opens,
+    store: &impl TableSource,
     meta: Meta,
     used: &mut Vec<BlobRef>,
 ) -> Result<(Image, u64), StorageError> {
-    let (mut kept, mut versions) = (0, Vec::new());
+    let (mut kv_bytes, mut versions) = (0, Vec::new());
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
         let (main, sub) = (*main, *sub);
@@ -479,18 +488,20 @@ pub(super) fn load_image(
             value: Bytes::new(),
             ..version
         };
-        kept += size_of_version(row, blob);
+        kv_bytes += size_of_version(row, blob);
         used.extend(blob);
         versions.push((KvRevision { main, sub }, version));
         Ok(())
     })?;
     // The versions are sorted, so the map is built without a search per version.
     image.history = versions.into_iter().collect();
-    Ok((image, kept))
+    Ok((image, kv_bytes))
 }
 
 /// Reads the current and removed members, by id.
-pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
+pub(super) fn members(
+    store: &impl TableSource,
+) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
     let mut members = BTreeMap::new();
     each_row(store, MEMBERS, |id, row| {
         members.insert(*id, record::decode_member(row)?);
@@ -500,7 +511,7 @@ pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>,
 }
 
 /// Reads the data of the v2 API, which is empty if the table does not exist.
-fn v2_image(store: &impl Opens) -> Result<v2::Image, StorageError> {
+fn v2_image(store: &impl TableSource) -> Result<v2::Image, StorageError> {
     let mut image = v2::Image::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
         return Ok(image);
@@ -515,14 +526,14 @@ fn v2_image(store: &impl Opens) -> Result<v2::Image, StorageError> {
 }
 
 fn each_row<K: RowKey>(
-    store: &impl Opens,
-    table: SealedTable<K>,
+    store: &impl TableSource,
+    table: ChecksummedTable<K>,
     mut take: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     for row in store.open(table)?.iter()? {
         let (key, stored) = row?;
         let key = key.value();
-        take(&key, unseal(table, &key, stored.value())?)?;
+        take(&key, verify_checksum(table, &key, stored.value())?)?;
     }
     Ok(())
 }
@@ -535,17 +546,17 @@ impl MetaTable {
     }
 
     pub(super) fn row(&self, key: &str) -> Result<Vec<u8>, StorageError> {
-        Ok(unseal(META, &key, &self.stored(key)?)?.to_vec())
+        Ok(verify_checksum(META, &key, &self.raw_row(key)?)?.to_vec())
     }
 
-    fn stored(&self, key: &str) -> Result<Vec<u8>, StorageError> {
+    fn raw_row(&self, key: &str) -> Result<Vec<u8>, StorageError> {
         let row = self.0.get(key)?;
         let row = row.ok_or_else(|| StorageError::corrupt(format!("the store has no `{key}`")))?;
         Ok(row.value().to_vec())
     }
 
     fn format(&self) -> Result<u32, StorageError> {
-        match self.stored(FORMAT_KEY)?.as_slice() {
+        match self.raw_row(FORMAT_KEY)?.as_slice() {
             // Format 1 has no row checksums.
             [0, 0, 0, 1] => Ok(1),
             _ => Ok(u32::from_be_bytes(self.fixed(FORMAT_KEY)?)),
@@ -573,7 +584,7 @@ impl MetaTable {
     }
 
     /// Reads the number stored under `key`, or returns 0 if the row does not exist.
-    fn number_if_any(&self, key: &str) -> Result<u64, StorageError> {
+    fn number_or_zero(&self, key: &str) -> Result<u64, StorageError> {
         match self.0.get(key)? {
             Some(_) => self.number(key),
             None => Ok(0),
@@ -582,6 +593,6 @@ impl MetaTable {
 
     pub(super) fn raft<M: protobuf::Message>(&self, key: &str) -> Result<M, StorageError> {
         M::parse_from_bytes(&self.row(key)?)
-            .map_err(|e| record::unreadable(&format!("`{key}`"), &e))
+            .map_err(|e| record::decode_error(&format!("`{key}`"), &e))
     }
 }

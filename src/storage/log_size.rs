@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 /// Minimum number of log bytes between two samples.
-const STEP: u64 = 1 << 20;
+const SAMPLE_BYTES: u64 = 1 << 20;
 
 /// Approximate size of the raft log in bytes, tracked with one sample per megabyte.
 #[derive(Clone, Debug, Default)]
@@ -11,37 +11,43 @@ pub(crate) struct LogSize {
     /// Total bytes of all entries counted so far, including truncated ones.
     total: u64,
     /// Bytes of the entries that have been truncated.
-    gone: u64,
+    truncated: u64,
     /// Pairs of a log index and the value of `total` at that index.
-    marks: VecDeque<(u64, u64)>,
+    samples: VecDeque<(u64, u64)>,
 }
 
 impl LogSize {
     /// Returns the approximate size in bytes of the entries in the log.
     pub(crate) fn bytes(&self) -> u64 {
-        self.total - self.gone
+        self.total - self.truncated
     }
 
     /// Counts an entry of `bytes` bytes, which replaces any entries from `index` on.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
-        while self.marks.pop_back_if(|(mark, _)| *mark >= index).is_some() {
-            self.total = self.marked();
+        while self
+            .samples
+            .pop_back_if(|(sample, _)| *sample >= index)
+            .is_some()
+        {
+            self.total = self.last_sample_bytes();
         }
         self.total += bytes as u64;
-        if self.total - self.marked() >= STEP {
-            self.marks.push_back((index, self.total));
+        if self.total - self.last_sample_bytes() >= SAMPLE_BYTES {
+            self.samples.push_back((index, self.total));
         }
     }
 
     /// Returns the value of `total` at the last sample.
-    fn marked(&self) -> u64 {
-        self.marks.back().map_or(self.gone, |(_, bytes)| *bytes)
+    fn last_sample_bytes(&self) -> u64 {
+        self.samples
+            .back()
+            .map_or(self.truncated, |(_, bytes)| *bytes)
     }
 
     /// Records that the entries before `first` have been truncated.
-    pub(crate) fn forget_before(&mut self, first: u64) {
-        while let Some((_, bytes)) = self.marks.pop_front_if(|(index, _)| *index < first) {
-            self.gone = bytes;
+    pub(crate) fn truncate_before(&mut self, first: u64) {
+        while let Some((_, bytes)) = self.samples.pop_front_if(|(index, _)| *index < first) {
+            self.truncated = bytes;
         }
     }
 
@@ -52,8 +58,8 @@ impl LogSize {
             return 0;
         }
         let enough = self.total - bytes;
-        let mark = self.marks.iter().find(|(_, before)| *before >= enough);
-        mark.map_or(0, |(index, _)| index + 1)
+        let sample = self.samples.iter().find(|(_, before)| *before >= enough);
+        sample.map_or(0, |(index, _)| index + 1)
     }
 }
 
@@ -62,13 +68,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_what_stays() {
+    fn size_follows_appends_truncation_and_overwrites() {
         let mut size = LogSize::default();
         (1..=100).for_each(|index| size.add(index, 500_000));
         assert_eq!(size.bytes(), 50_000_000);
         let first = size.first_within(10_000_000);
         assert!((81..=84).contains(&first), "{first}");
-        size.forget_before(first);
+        size.truncate_before(first);
         assert!((8_000_000..=10_000_000).contains(&size.bytes()));
         // Overwrite the last ten entries with entries of half the size.
         (91..=100).for_each(|index| size.add(index, 250_000));

@@ -7,19 +7,19 @@
 //! the caller must await the disk's barrier before it acknowledges anything.
 
 mod blobs;
-mod commits;
+mod commit_counter;
+mod defragment;
 mod error;
-mod guarded;
 mod journal;
 mod load;
 mod log_size;
-mod measured;
-mod opened;
+mod panic_guard;
 mod reader;
-mod rebuilt;
 mod rows;
 mod snapshot;
+mod store_file;
 mod tables;
+mod tracked_backend;
 mod transaction;
 mod truncate;
 
@@ -31,39 +31,39 @@ pub use reader::Reader;
 pub use snapshot::backup::{Backup, BackupError, BackupFile, BackupStatus};
 pub use snapshot::restore::RestoreError;
 
-pub(crate) use commits::Commits;
-pub(crate) use load::{Identity, Loaded};
+pub(crate) use commit_counter::CommitCounter;
+pub(crate) use defragment::DefragmentedStore;
+pub(crate) use load::{LoadedStore, StoreIdentity};
 pub(crate) use log_size::LogSize;
-pub(crate) use rebuilt::Rebuilt;
 pub(crate) use record::conf_state;
-pub(crate) use snapshot::{Place, Snapshot, part};
-pub(crate) use transaction::{Durability, Tables, Transaction};
+pub(crate) use snapshot::{Snapshot, SnapshotCursor, part};
+pub(crate) use transaction::{Durability, Transaction, WriteTables};
 
 use crate::state::Image;
-use blobs::{Blobs, Closing};
-use guarded::Health;
+use blobs::{BlobCloseGuard, BlobFile};
 use journal::Journal;
-use opened::Opened;
+use panic_guard::StoreHealth;
 use protobuf::Message as _;
 use raft::eraftpb::Entry;
 use redb::ReadableDatabase as _;
-use rows::{entry, in_order, record, sealed, version};
-use sealed::unseal;
+use row_checksum::verify_checksum;
+use rows::{bulk_insert, entry, record, row_checksum, version};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use transaction::Shared;
+use store_file::StoreFile;
+use transaction::SharedWriteState;
 
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
     /// Syncs the blob file on drop. It is the first field, so that it is dropped before the database.
-    _closing: Arc<Closing>,
+    _close_guard: Arc<BlobCloseGuard>,
     /// The open database file. Defragmentation replaces it.
-    opened: Arc<Mutex<Arc<Opened>>>,
+    store_file: Arc<Mutex<Arc<StoreFile>>>,
     /// Size of redb's cache in bytes.
     cache_bytes: usize,
-    shared: Shared,
-    health: Health,
+    shared: SharedWriteState,
+    health: StoreHealth,
 }
 
 impl Storage {
@@ -85,12 +85,12 @@ impl Storage {
         backend: impl redb::StorageBackend,
         journal: impl redb::StorageBackend,
         blobs: impl redb::StorageBackend,
-        identity: &Identity<'_>,
+        identity: &StoreIdentity<'_>,
         cache_bytes: usize,
-    ) -> Result<(Storage, Loaded), StorageError> {
-        let health = Health::default();
+    ) -> Result<(Storage, LoadedStore), StorageError> {
+        let health = StoreHealth::default();
         let journal = Box::new(journal);
-        let blobs = Blobs::open(Box::new(blobs)).map_err(redb::Error::Io)?;
+        let blobs = BlobFile::open(Box::new(blobs)).map_err(redb::Error::Io)?;
         health.guard(|| {
             Storage::open_checked(backend, journal, blobs, identity, cache_bytes, &health)
         })
@@ -99,56 +99,65 @@ impl Storage {
     fn open_checked(
         backend: impl redb::StorageBackend,
         journal: Box<dyn redb::StorageBackend>,
-        blobs: Blobs,
-        identity: &Identity<'_>,
+        blobs: BlobFile,
+        identity: &StoreIdentity<'_>,
         cache_bytes: usize,
-        health: &Health,
-    ) -> Result<(Storage, Loaded), StorageError> {
-        let opened = Arc::new(Opened::new(backend, cache_bytes, health)?);
-        let newest = load::newest(&opened.database, identity)?;
-        let created = newest.commit == 0;
-        if created && (identity.cluster_id == 0 || !identity.may_begin) {
+        health: &StoreHealth,
+    ) -> Result<(Storage, LoadedStore), StorageError> {
+        let store_file = Arc::new(StoreFile::new(backend, cache_bytes, health)?);
+        let position = load::read_position(&store_file.database, identity)?;
+        let created = position.commit == 0;
+        if created && (identity.cluster_id == 0 || !identity.may_create) {
             return Err(StorageError::Unclaimed);
         }
-        let (journal, records) = Journal::open(journal, newest)?;
-        blobs.recognise(newest.witness)?;
+        let (journal, records) = Journal::open(journal, position)?;
+        blobs.verify_witness(position.witness)?;
         let orphaned = created && !journal.is_blank();
         let storage = Storage {
-            _closing: Arc::new(Closing {
+            _close_guard: Arc::new(BlobCloseGuard {
                 blobs: blobs.clone(),
                 health: health.clone(),
             }),
-            opened: Arc::new(Mutex::new(Arc::clone(&opened))),
+            store_file: Arc::new(Mutex::new(Arc::clone(&store_file))),
             cache_bytes,
-            shared: Shared {
-                newest: Arc::new(AtomicU64::new(newest.commit)),
-                kept: Arc::default(),
+            shared: SharedWriteState {
+                last_commit: Arc::new(AtomicU64::new(position.commit)),
+                kv_bytes: Arc::default(),
                 journal: Arc::new(Mutex::new(journal)),
-                ahead: Arc::default(),
+                write_buffer: Arc::default(),
                 blobs,
             },
             health: health.clone(),
         };
-        let found = records.last().map_or(newest.commit, |last| last.commit);
+        let recovered_commit = records.last().map_or(position.commit, |last| last.commit);
         if created {
             let transaction = storage.begin(Durability::Synced)?;
             transaction.tables().create(identity)?;
             transaction.commit()?;
         } else {
-            storage.replay(&records, newest.witness.is_some())?;
+            storage.replay(&records, position.witness.is_some())?;
         }
-        let (loaded, used) = load::load(&opened.database, found, created)?;
-        let loaded = Loaded { orphaned, ..loaded };
-        storage.shared.blobs.begin(&used)?;
-        storage.shared.kept.store(loaded.kept, Ordering::Relaxed);
+        let (loaded, used) = load::load(&store_file.database, recovered_commit, created)?;
+        let loaded = LoadedStore {
+            has_orphaned_journal: orphaned,
+            ..loaded
+        };
+        storage.shared.blobs.init_allocator(&used)?;
+        storage
+            .shared
+            .kv_bytes
+            .store(loaded.kv_bytes, Ordering::Relaxed);
         storage.clear_staging()?;
         Ok((storage, loaded))
     }
 
     /// Returns the current database file.
-    fn opened(&self) -> Arc<Opened> {
-        let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(&opened)
+    fn store_file(&self) -> Arc<StoreFile> {
+        let store_file = self
+            .store_file
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(&store_file)
     }
 
     /// Begins a write transaction. Only one may be open at a time.
@@ -158,7 +167,7 @@ impl Storage {
     pub(crate) fn begin(&self, durability: Durability) -> Result<Transaction, StorageError> {
         self.health.guard(|| {
             let (shared, health) = (self.shared.clone(), self.health.clone());
-            Transaction::begin(&self.opened().database, durability, shared, health)
+            Transaction::begin(&self.store_file().database, durability, shared, health)
         })
     }
 
@@ -183,14 +192,14 @@ impl Storage {
         high: u64,
         max_bytes: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        let (opened, blobs) = (self.opened(), self.shared.blobs.reader());
-        let table = opened.database.begin_read()?.open_table(tables::LOG)?;
+        let (store_file, blobs) = (self.store_file(), self.shared.blobs.reader());
+        let table = store_file.database.begin_read()?.open_table(tables::LOG)?;
         let mut entries = Vec::new();
         let mut bytes = 0;
         for row in table.range(low..high)? {
             let (index, value) = row?;
             let index = index.value();
-            let row = unseal(tables::LOG, &index, value.value())?;
+            let row = verify_checksum(tables::LOG, &index, value.value())?;
             let entry = entry::read_entry(index, row, &blobs)?;
             if entry.index != low + entries.len() as u64 {
                 return Err(StorageError::corrupt(format!(
@@ -230,19 +239,19 @@ impl Storage {
     /// Returns a [`StorageError`] if the store cannot be read.
     pub(crate) fn image(&self) -> Result<Image, StorageError> {
         let read = || {
-            let store = self.opened().database.begin_read()?;
+            let store = self.store_file().database.begin_read()?;
             Ok(load::stored_image(&store, &mut Vec::new())?.0)
         };
         self.health.guard(read)
     }
 
     /// Returns the total size in bytes of all key versions. It may be a slight underestimate.
-    pub(crate) fn kept_bytes(&self) -> u64 {
-        self.shared.kept.load(Ordering::Relaxed)
+    pub(crate) fn kv_bytes(&self) -> u64 {
+        self.shared.kv_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the combined size in bytes of the database file and the blob file.
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.opened().size_bytes() + self.shared.blobs.size_bytes()
+        self.store_file().size_bytes() + self.shared.blobs.size_bytes()
     }
 }

@@ -1,11 +1,11 @@
 //! Point-in-time access to the values of key versions, for reads and for apply.
 
 use super::blobs::BlobReader;
-use super::guarded::{Guarded, Health};
-use super::sealed::unseal;
+use super::panic_guard::{PanicGuard, StoreHealth};
+use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
-use super::{Opened, StorageError};
+use super::{StorageError, StoreFile};
 use crate::state::{KvRecord, KvRevision, ValueError, Values};
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -14,43 +14,46 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The `kv` table and its blobs, as of one read transaction.
-pub(super) struct Table {
-    rows: Guarded<ReadOnlyTable<(i64, i64), &'static [u8]>>,
+pub(super) struct KvTableView {
+    rows: PanicGuard<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
     /// Keeps the database open, because closing it would end the transaction. Declared last, so that it is dropped
     /// last.
-    _opened: Arc<Opened>,
+    _store_file: Arc<StoreFile>,
 }
 
-impl Table {
+impl KvTableView {
     /// Opens the table as of the latest commit. `blobs` must have been obtained before this call.
-    pub(super) fn open(opened: Arc<Opened>, blobs: BlobReader) -> Result<Table, StorageError> {
-        let rows = opened.database.begin_read()?.open_table(KV)?;
-        Ok(Table {
-            rows: Guarded::new(rows),
+    pub(super) fn open(
+        store_file: Arc<StoreFile>,
+        blobs: BlobReader,
+    ) -> Result<KvTableView, StorageError> {
+        let rows = store_file.database.begin_read()?.open_table(KV)?;
+        Ok(KvTableView {
+            rows: PanicGuard::new(rows),
             blobs,
-            _opened: opened,
+            _store_file: store_file,
         })
     }
 }
 
 /// Reads the values of key versions as of one applied index. Entries applied later are not visible.
 pub struct Reader {
-    stored: Arc<Table>,
+    stored: Arc<KvTableView>,
     /// Key versions that were applied after the transaction of `stored` and are still in the write buffer.
-    later: OrdMap<KvRevision, KvRecord>,
-    health: Health,
+    buffered: OrdMap<KvRevision, KvRecord>,
+    health: StoreHealth,
 }
 
 impl Reader {
     pub(super) fn new(
-        stored: Arc<Table>,
-        later: OrdMap<KvRevision, KvRecord>,
-        health: Health,
+        stored: Arc<KvTableView>,
+        buffered: OrdMap<KvRevision, KvRecord>,
+        health: StoreHealth,
     ) -> Reader {
         Reader {
             stored,
-            later,
+            buffered,
             health,
         }
     }
@@ -76,12 +79,12 @@ impl Reader {
         wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), ValueError> {
         let read = || {
-            let mut batch = Batch::new(from, wanted);
+            let mut batch = KvChangeBatch::new(from, wanted);
             for row in self.stored.rows.range((from, 0)..=(last, i64::MAX))? {
                 let (key, row) = row?;
                 let (main, sub) = key.value();
                 let record = |wanted: &dyn Fn(&[u8]) -> bool| {
-                    let row = unseal(KV, &(main, sub), row.value())?;
+                    let row = verify_checksum(KV, &(main, sub), row.value())?;
                     let (mut record, blob) = decode_version(row)?;
                     if !wanted(&record.key) {
                         return Ok(None);
@@ -91,19 +94,19 @@ impl Reader {
                     }
                     Ok(Some(record))
                 };
-                if !batch.take(KvRevision { main, sub }, record)? {
+                if !batch.try_add(KvRevision { main, sub }, record)? {
                     return Ok((batch.changes, main));
                 }
             }
             let first = KvRevision { main: from, sub: 0 };
-            for (at, record) in self.later.range(first..) {
+            for (at, record) in self.buffered.range(first..) {
                 if at.main > last {
                     break;
                 }
                 let record = |wanted: &dyn Fn(&[u8]) -> bool| {
                     Ok(wanted(&record.key).then(|| record.clone()))
                 };
-                if !batch.take(*at, record)? {
+                if !batch.try_add(*at, record)? {
                     return Ok((batch.changes, at.main));
                 }
             }
@@ -111,12 +114,12 @@ impl Reader {
         };
         self.health.guard(read).map_err(|failure| {
             let at = KvRevision { main: from, sub: 0 };
-            self.failed(at, failure)
+            self.report_failure(at, failure)
         })
     }
 
     /// Reports `failure` so that the member stops, and returns the error for the caller.
-    fn failed(&self, at: KvRevision, failure: StorageError) -> ValueError {
+    fn report_failure(&self, at: KvRevision, failure: StorageError) -> ValueError {
         let error = unreadable(at, &failure);
         self.health.report(failure);
         error
@@ -124,7 +127,7 @@ impl Reader {
 }
 
 /// The changes collected by one call of `Reader::changes`.
-struct Batch<F> {
+struct KvChangeBatch<F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
     rows: usize,
@@ -133,9 +136,9 @@ struct Batch<F> {
     current: i64,
 }
 
-impl<F: Fn(&[u8]) -> bool> Batch<F> {
-    fn new(from: i64, wanted: F) -> Batch<F> {
-        Batch {
+impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
+    fn new(from: i64, wanted: F) -> KvChangeBatch<F> {
+        KvChangeBatch {
             changes: Vec::new(),
             wanted,
             rows: 0,
@@ -146,7 +149,7 @@ impl<F: Fn(&[u8]) -> bool> Batch<F> {
 
     /// Adds the change at `at` if `record` returns it. Returns `false`, and adds nothing, if the batch is full and `at`
     /// starts a new revision.
-    fn take(
+    fn try_add(
         &mut self,
         at: KvRevision,
         record: impl FnOnce(&dyn Fn(&[u8]) -> bool) -> Result<Option<KvRecord>, StorageError>,
@@ -167,12 +170,12 @@ impl<F: Fn(&[u8]) -> bool> Batch<F> {
 
 impl Values for Reader {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
-        if let Some(record) = self.later.get(&at) {
+        if let Some(record) = self.buffered.get(&at) {
             return Ok(record.value.clone());
         }
         self.health
             .guard(|| value_in(&*self.stored.rows, &self.stored.blobs, at))
-            .map_err(|failure| self.failed(at, failure))
+            .map_err(|failure| self.report_failure(at, failure))
     }
 }
 
@@ -192,7 +195,7 @@ fn value_in(
     let row = table
         .get(key)?
         .ok_or_else(|| StorageError::corrupt("the store has no such record"))?;
-    Ok(read_version(unseal(KV, &key, row.value())?, blobs)?.value)
+    Ok(read_version(verify_checksum(KV, &key, row.value())?, blobs)?.value)
 }
 
 fn unreadable(at: KvRevision, failure: &StorageError) -> ValueError {

@@ -20,7 +20,7 @@
 //! - `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index of `log`.
 //! - The other tables hold exactly the result of applying the entries up to `applied_index`.
 
-use super::sealed::SealedTable;
+use super::row_checksum::ChecksummedTable;
 use redb::TableDefinition;
 
 /// Format version of the store that this server writes. Newer formats are rejected.
@@ -35,21 +35,21 @@ pub(super) const OLDEST_FORMAT: u32 = 6;
 /// Format version of the rows in a backup, which hold their values inline.
 pub(super) const BACKUP_FORMAT: u32 = 6;
 
-pub(super) const META: SealedTable<&'static str> = TableDefinition::new("meta");
-pub(super) const LOG: SealedTable<u64> = TableDefinition::new("log");
-pub(super) const USERS: SealedTable<&'static str> = TableDefinition::new("users");
-pub(super) const ROLES: SealedTable<&'static str> = TableDefinition::new("roles");
-pub(super) const TOKENS: SealedTable<&'static [u8]> = TableDefinition::new("tokens");
-pub(super) const LEASES: SealedTable<i64> = TableDefinition::new("leases");
-pub(super) const MEMBERS: SealedTable<u64> = TableDefinition::new("members");
+pub(super) const META: ChecksummedTable<&'static str> = TableDefinition::new("meta");
+pub(super) const LOG: ChecksummedTable<u64> = TableDefinition::new("log");
+pub(super) const USERS: ChecksummedTable<&'static str> = TableDefinition::new("users");
+pub(super) const ROLES: ChecksummedTable<&'static str> = TableDefinition::new("roles");
+pub(super) const TOKENS: ChecksummedTable<&'static [u8]> = TableDefinition::new("tokens");
+pub(super) const LEASES: ChecksummedTable<i64> = TableDefinition::new("leases");
+pub(super) const MEMBERS: ChecksummedTable<u64> = TableDefinition::new("members");
 /// Table of the v2 API. It is created with its first row, so stores without v2 data, or from versions without the v2
 /// API, lack it.
-pub(super) const V2: SealedTable<&'static [u8]> = TableDefinition::new("v2");
-pub(super) const KV: SealedTable<(i64, i64)> = TableDefinition::new("kv");
+pub(super) const V2: ChecksummedTable<&'static [u8]> = TableDefinition::new("v2");
+pub(super) const KV: ChecksummedTable<(i64, i64)> = TableDefinition::new("kv");
 
 /// Staging table for the key versions of an incoming snapshot, which later replaces [`KV`]. Its rows are checksummed as
 /// rows of [`KV`].
-pub(super) const KV_STAGED: SealedTable<(i64, i64)> = TableDefinition::new("staged_kv");
+pub(super) const KV_STAGED: ChecksummedTable<(i64, i64)> = TableDefinition::new("staged_kv");
 
 /// Key of the store's format version (4 bytes). The row's presence means that the store was created completely. Its
 /// encoding must never change, so that every server version can report the format that it found.

@@ -1,24 +1,24 @@
 //! Log truncation. Old entries are removed once every member either has them or can get a snapshot instead.
 
 use super::tables::{FIRST_INDEX_KEY, LOG, PREVIOUS_TERM_KEY};
-use super::transaction::{let_go_of_entry, opened};
-use super::{StorageError, Tables};
+use super::transaction::{get_or_open, release_entry_blob};
+use super::{StorageError, WriteTables};
 use std::ops::Range;
 
-impl Tables<'_> {
-    /// Removes the entries in `gone` from the start of the log. `term` is the term of the last removed entry. It is
+impl WriteTables<'_> {
+    /// Removes the entries in `indices` from the start of the log. `term` is the term of the last removed entry. It is
     /// stored because raft compares it with the leader's term for the entry before the first.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
-    pub(crate) fn truncate(&mut self, gone: Range<u64>, term: u64) -> Result<(), StorageError> {
-        let first_index = gone.end;
+    pub(crate) fn truncate(&mut self, indices: Range<u64>, term: u64) -> Result<(), StorageError> {
+        let first_index = indices.end;
         self.health.guard(|| {
-            let log = opened(&mut self.log, LOG, self.transaction)?;
-            for index in gone {
+            let log = get_or_open(&mut self.log, LOG, self.transaction)?;
+            for index in indices {
                 let removed = log.remove(index)?;
                 let removed = removed.expect("the log has no gap");
-                let_go_of_entry(self.blobs, index, removed.value());
+                release_entry_blob(self.blobs, index, removed.value());
             }
             Ok(())
         })?;

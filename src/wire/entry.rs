@@ -7,8 +7,8 @@
 use super::member::{member_from_pb, member_to_pb};
 use super::permission::{permission_from_pb, permission_to_pb};
 use super::request::{
-    Malformed, delete_range_from_pb, delete_range_to_pb, put_from_pb, put_to_pb, txn_from_pb,
-    txn_to_pb,
+    MalformedRequest, delete_range_from_pb, delete_range_to_pb, put_from_pb, put_to_pb,
+    txn_from_pb, txn_to_pb,
 };
 use super::v2::entry::{command_from_pb, command_to_pb};
 use crate::pb::authpb;
@@ -58,8 +58,8 @@ impl EntryError {
     }
 }
 
-impl From<Malformed> for EntryError {
-    fn from(cause: Malformed) -> Self {
+impl From<MalformedRequest> for EntryError {
+    fn from(cause: MalformedRequest) -> Self {
         malformed(&cause.to_string())
     }
 }
@@ -173,7 +173,7 @@ fn op_to_pb(op: &Op) -> PbOp {
             id: *id,
             renewed_index: *renewed_index,
         }),
-        Op::LeaseCheckpoint(left) => PbOp::LeaseCheckpoint(checkpoint_to_pb(left)),
+        Op::LeaseCheckpoint(remaining) => PbOp::LeaseCheckpoint(checkpoint_to_pb(remaining)),
         Op::Member(op) => PbOp::Member(member_to_pb(op)),
         Op::AuthEnable => PbOp::AuthEnable(rpc::AuthEnableRequest {}),
         Op::AuthDisable => PbOp::AuthDisable(rpc::AuthDisableRequest {}),
@@ -245,8 +245,12 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
         PbOp::LeaseRenew(renew) => Op::LeaseRenew(renew.id),
         PbOp::LeaseExpire(expire) => Op::LeaseExpire(expire.id, expire.renewed_index),
         PbOp::LeaseCheckpoint(checkpoint) => {
-            let left = checkpoint.checkpoints.into_iter();
-            Op::LeaseCheckpoint(left.map(|left| (left.id, left.remaining_ttl)).collect())
+            let remaining = checkpoint.checkpoints.into_iter();
+            Op::LeaseCheckpoint(
+                remaining
+                    .map(|remaining| (remaining.id, remaining.remaining_ttl))
+                    .collect(),
+            )
         }
         PbOp::Member(request) => {
             let op = member_from_pb(request);
@@ -304,13 +308,13 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
     })
 }
 
-fn checkpoint_to_pb(left: &[(i64, i64)]) -> pb::InternalLeaseCheckpointRequest {
+fn checkpoint_to_pb(remaining: &[(i64, i64)]) -> pb::InternalLeaseCheckpointRequest {
     let checkpoint = |(id, remaining_ttl): &(i64, i64)| pb::LeaseCheckpoint {
         id: *id,
         remaining_ttl: *remaining_ttl,
     };
     pb::InternalLeaseCheckpointRequest {
-        checkpoints: left.iter().map(checkpoint).collect(),
+        checkpoints: remaining.iter().map(checkpoint).collect(),
     }
 }
 

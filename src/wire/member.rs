@@ -10,10 +10,10 @@ use crate::state::{
 
 pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     let op = match op {
-        MemberOp::Publish(said) => PbOp::Publish(pb::MemberPublish {
-            id: said.id,
-            name: said.name.clone(),
-            client_urls: said.client_urls.clone(),
+        MemberOp::Publish(attributes) => PbOp::Publish(pb::MemberPublish {
+            id: attributes.id,
+            name: attributes.name.clone(),
+            client_urls: attributes.client_urls.clone(),
         }),
         MemberOp::Add(add) => PbOp::Add(pb::MemberAdd {
             id: add.id,
@@ -38,10 +38,10 @@ pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
 /// Converts a membership operation from protobuf. Returns `None` if this version does not know the operation.
 pub(super) fn member_from_pb(request: pb::InternalMemberRequest) -> Option<MemberOp> {
     Some(match request.op? {
-        PbOp::Publish(said) => MemberOp::Publish(MemberPublish {
-            id: said.id,
-            name: said.name,
-            client_urls: said.client_urls,
+        PbOp::Publish(attributes) => MemberOp::Publish(MemberPublish {
+            id: attributes.id,
+            name: attributes.name,
+            client_urls: attributes.client_urls,
         }),
         PbOp::Add(add) => MemberOp::Add(MemberAdd {
             id: add.id,
@@ -76,7 +76,7 @@ pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
 }
 
 /// Converts a member record to the `Member` message that clients and peers see.
-pub(crate) fn shown_member(id: u64, record: &MemberRecord) -> rpc::Member {
+pub(crate) fn member_record_to_pb(id: u64, record: &MemberRecord) -> rpc::Member {
     rpc::Member {
         id,
         name: record.name.clone(),

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 /// Error for a request with an unknown value in an enum field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Malformed {
+pub(crate) enum MalformedRequest {
     /// The sort order or sort target is unknown.
     #[error("unknown sort option")]
     SortOption,
@@ -73,8 +73,8 @@ pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest
 /// it.
 ///
 /// # Errors
-/// Returns [`Malformed::SortOption`] for an unknown sort order or target.
-pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, Malformed> {
+/// Returns [`MalformedRequest::SortOption`] for an unknown sort order or target.
+pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, MalformedRequest> {
     Ok(Range {
         sort: sort_from_pb(range.sort_target, range.sort_order)?,
         range: RawRange {
@@ -112,9 +112,12 @@ pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
 
 /// Converts the sort options. Sorting by a field other than the key defaults to ascending order (etcd's
 /// `server/etcdserver/txn/range.go`).
-fn sort_from_pb(target: i32, order: i32) -> Result<Option<(SortTarget, SortOrder)>, Malformed> {
-    let target = PbTarget::try_from(target).map_err(|_| Malformed::SortOption)?;
-    let order = PbOrder::try_from(order).map_err(|_| Malformed::SortOption)?;
+fn sort_from_pb(
+    target: i32,
+    order: i32,
+) -> Result<Option<(SortTarget, SortOrder)>, MalformedRequest> {
+    let target = PbTarget::try_from(target).map_err(|_| MalformedRequest::SortOption)?;
+    let order = PbOrder::try_from(order).map_err(|_| MalformedRequest::SortOption)?;
     let target = match target {
         PbTarget::Key => SortTarget::Key,
         PbTarget::Version => SortTarget::Version,
@@ -150,8 +153,8 @@ fn sort_to_pb(sort: Option<(SortTarget, SortOrder)>) -> (PbTarget, PbOrder) {
 /// Converts a transaction from protobuf. An operation without a body is skipped, as in etcd.
 ///
 /// # Errors
-/// Returns [`Malformed`] for the first unknown enum value, at any depth.
-pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, Malformed> {
+/// Returns [`MalformedRequest`] for the first unknown enum value, at any depth.
+pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, MalformedRequest> {
     Ok(Txn {
         compares: txn
             .compare
@@ -172,14 +175,14 @@ pub(crate) fn txn_to_pb(txn: &Txn) -> pb::TxnRequest {
     }
 }
 
-fn ops_from_pb(ops: Vec<pb::RequestOp>) -> Result<Vec<TxnOp>, Malformed> {
+fn ops_from_pb(ops: Vec<pb::RequestOp>) -> Result<Vec<TxnOp>, MalformedRequest> {
     ops.into_iter()
         .filter_map(|op| op.request)
         .map(op_from_pb)
         .collect()
 }
 
-fn op_from_pb(op: PbOp) -> Result<TxnOp, Malformed> {
+fn op_from_pb(op: PbOp) -> Result<TxnOp, MalformedRequest> {
     Ok(match op {
         PbOp::RequestRange(range) => TxnOp::Range(range_from_pb(range)?),
         PbOp::RequestPut(put) => TxnOp::Put(put_from_pb(put)),
@@ -202,11 +205,11 @@ fn op_to_pb(op: &TxnOp) -> pb::RequestOp {
 
 /// Converts a comparison from protobuf. The target selects the field. An operand that is missing or belongs to another
 /// field counts as zero or empty (etcd's `server/etcdserver/txn/txn.go`, `applyCompare`).
-fn compare_from_pb(compare: pb::Compare) -> Result<Compare, Malformed> {
+fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
     let target = CompareTarget::try_from(compare.target)
-        .map_err(|_| Malformed::CompareTarget(compare.target))?;
+        .map_err(|_| MalformedRequest::CompareTarget(compare.target))?;
     let relation = CompareResult::try_from(compare.result)
-        .map_err(|_| Malformed::CompareResult(compare.result))?;
+        .map_err(|_| MalformedRequest::CompareResult(compare.result))?;
     let operand = match (target, compare.target_union) {
         (CompareTarget::Version, Some(TargetUnion::Version(version))) => Operand::Version(version),
         (CompareTarget::Version, _) => Operand::Version(0),

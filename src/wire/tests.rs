@@ -13,18 +13,18 @@ use proptest::prelude::*;
 
 proptest! {
     #[test]
-    fn a_decoded_entry_is_the_encoded_command(command in command()) {
+    fn command_round_trips_through_a_log_entry(command in command()) {
         prop_assert_eq!(decode(&encode(&command)), Ok(command));
     }
 
     #[test]
-    fn any_bytes_are_decoded_or_refused(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         let _ = decode(&Bytes::from([&[1], &bytes[..]].concat()));
         let _ = decode(&Bytes::from(bytes));
     }
 
     #[test]
-    fn a_cut_entry_is_not_taken_for_another(command in command(), cut in any::<prop::sample::Index>()) {
+    fn truncated_entry_does_not_decode_to_the_original_command(command in command(), cut in any::<prop::sample::Index>()) {
         let entry = encode(&command);
         let cut = entry.slice(..cut.index(entry.len()));
         prop_assert_ne!(decode(&cut), Ok(command));
@@ -32,13 +32,13 @@ proptest! {
 }
 
 #[test]
-fn a_newer_format_is_named() {
-    let refused = decode(&Bytes::from_static(&[2, 0]));
-    assert_eq!(refused, Err(EntryError::NewerVersion { found: 2 }));
+fn entry_in_a_newer_format_is_rejected_with_its_version() {
+    let result = decode(&Bytes::from_static(&[2, 0]));
+    assert_eq!(result, Err(EntryError::NewerVersion { found: 2 }));
 }
 
 #[test]
-fn a_login_written_before_there_were_limits_has_none() {
+fn login_entry_without_limit_fields_decodes_as_unlimited() {
     // A header with request id 7, and a login of `a` with its prefix hash and epoch 2 but no further fields.
     let hash = [1_u8; 32];
     let fields = [&[0x0a, 1, b'a', 0x52, 32][..], &hash, &[0x58, 2]].concat();
@@ -59,7 +59,7 @@ fn a_login_written_before_there_were_limits_has_none() {
 }
 
 #[test]
-fn an_empty_entry_is_malformed() {
+fn empty_entry_is_malformed() {
     assert!(matches!(
         decode(&Bytes::new()),
         Err(EntryError::Malformed { .. })

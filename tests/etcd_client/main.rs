@@ -17,9 +17,9 @@ use etcd_client::{
 use harness::Cluster;
 use std::time::Duration;
 
-fn block_on(story: impl Future<Output = ()>) {
+fn block_on(future: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread();
-    { runtime }.enable_all().build().unwrap().block_on(story);
+    { runtime }.enable_all().build().unwrap().block_on(future);
 }
 
 async fn connect(cluster: &Cluster, user: Option<&str>) -> Client {
@@ -30,31 +30,31 @@ async fn connect(cluster: &Cluster, user: Option<&str>) -> Client {
 }
 
 /// Returns the next `count` watch events, formatted as `key=value` for a put and `-key` for a delete.
-async fn changes(watch: &mut WatchStream, count: usize) -> Vec<String> {
-    let mut changes = Vec::new();
-    while changes.len() < count {
-        let answer = tokio::time::timeout(Duration::from_secs(20), watch.message());
-        let answer = answer.await.unwrap().unwrap().unwrap();
-        for event in answer.events() {
+async fn next_events(watch: &mut WatchStream, count: usize) -> Vec<String> {
+    let mut events = Vec::new();
+    while events.len() < count {
+        let response = tokio::time::timeout(Duration::from_secs(20), watch.message());
+        let response = response.await.unwrap().unwrap().unwrap();
+        for event in response.events() {
             let kv = event.kv().unwrap();
             let key = kv.key_str().unwrap();
-            changes.push(match event.event_type() {
+            events.push(match event.event_type() {
                 EventType::Put => format!("{key}={}", kv.value_str().unwrap()),
                 EventType::Delete => format!("-{key}"),
             });
         }
     }
-    changes
+    events
 }
 
 #[test]
-fn a_client_with_a_login_watches_leases_and_compares_on_three_members() {
+fn authenticated_client_uses_watch_lease_and_txn_on_three_members() {
     let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
     block_on(async {
-        let mut anyone = connect(&cluster, None).await;
-        anyone.user_add("root", "pw", None).await.unwrap();
-        anyone.user_grant_role("root", "root").await.unwrap();
-        anyone.auth_enable().await.unwrap();
+        let mut anonymous = connect(&cluster, None).await;
+        anonymous.user_add("root", "pw", None).await.unwrap();
+        anonymous.user_grant_role("root", "root").await.unwrap();
+        anonymous.auth_enable().await.unwrap();
         let mut root = connect(&cluster, Some("root")).await;
         let options = WatchOptions::new().with_prefix();
         let mut watch = root.watch("job/", Some(options)).await.unwrap();
@@ -62,11 +62,11 @@ fn a_client_with_a_login_watches_leases_and_compares_on_three_members() {
         let lease = root.lease_grant(2, None).await.unwrap();
         let leased = PutOptions::new().with_lease(lease.id());
         root.put("job/1", "held", Some(leased)).await.unwrap();
-        let (mut keeper, mut kept) = root.lease_keep_alive(lease.id()).await.unwrap();
+        let (mut keeper, mut renewals) = root.lease_keep_alive(lease.id()).await.unwrap();
         for _ in 0..4 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             keeper.keep_alive().await.unwrap();
-            assert_eq!(kept.message().await.unwrap().unwrap().ttl(), 2);
+            assert_eq!(renewals.message().await.unwrap().unwrap().ttl(), 2);
         }
         let held = Compare::value("job/1", CompareOp::Equal, "held");
         let txn = Txn::new()
@@ -75,13 +75,13 @@ fn a_client_with_a_login_watches_leases_and_compares_on_three_members() {
         assert!(root.txn(txn).await.unwrap().succeeded());
         // The keep-alives have stopped, so the lease expires and its key is deleted.
         assert_eq!(
-            changes(&mut watch, 3).await,
+            next_events(&mut watch, 3).await,
             ["job/1=held", "job/2=next", "-job/1"]
         );
         watch.request_progress().await.unwrap();
         let progress = watch.message().await.unwrap().unwrap();
         assert!(progress.events().is_empty() && !progress.canceled());
-        let denied = anyone.get("job/2", None).await.unwrap_err().to_string();
+        let denied = anonymous.get("job/2", None).await.unwrap_err().to_string();
         assert!(denied.contains("user name is empty"), "{denied}");
     });
 }

@@ -1,16 +1,16 @@
 //! Tests of saving a backup and restoring a new cluster from it.
 
-use crate::client::{Client, block_on, refusal};
-use crate::cluster::agree;
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::{Cluster, Member, gatehouse, run_to_end};
+use crate::client::{Client, block_on, grpc_error};
+use crate::cluster::assert_members_agree;
+use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::harness::{Cluster, Member, gatehouse, run_to_exit};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
 /// Returns the `gatehouse restore` command that creates the data directory of `member` from `backup`.
-pub(crate) fn restore(member: &Member, backup: &Path) -> Command {
+pub(crate) fn restore_command(member: &Member, backup: &Path) -> Command {
     let mut command = gatehouse();
     command.arg("restore").arg(backup).arg("--data-dir");
     command.arg(&member.data_dir);
@@ -26,18 +26,18 @@ pub(crate) fn restore(member: &Member, backup: &Path) -> Command {
 
 /// Asserts that the process exited with code 1 and that its standard error contains `expected`.
 #[track_caller]
-pub(crate) fn fails(output: &Output, expected: &str) {
+pub(crate) fn assert_failed(output: &Output, expected: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.contains(expected), "{stderr}");
 }
 
 #[test]
-fn a_new_cluster_has_what_the_backup_had_and_takes_no_old_token() {
+fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     let old = Cluster::start(1, &["--bcrypt-cost=4"]);
-    let (root, alice) = guard(&old.addresses());
-    root.run("put foo 1").says("OK\n");
-    root.run("put foo 2").says("OK\n");
+    let (root, alice) = set_up_auth(&old.addresses());
+    root.run("put foo 1").assert_stdout("OK\n");
+    root.run("put foo 2").assert_stdout("OK\n");
     root.run("lease grant 1000");
     let backup = old.directory().join("backup.db");
     let path = backup.to_str().unwrap();
@@ -46,43 +46,46 @@ fn a_new_cluster_has_what_the_backup_had_and_takes_no_old_token() {
         client.login("root", "rootpw").await.unwrap()
     });
 
-    let refused_save = alice.run(&format!("snapshot save {path}"));
+    let denied_save = alice.run(&format!("snapshot save {path}"));
     assert!(
-        refused_save.stderr.contains("permission denied"),
-        "{refused_save:?}"
+        denied_save.stderr.contains("permission denied"),
+        "{denied_save:?}"
     );
     assert!(!backup.exists());
     root.run(&format!("snapshot save {path}"))
-        .says(&format!("Snapshot saved at {path}\n"));
-    root.run("put foo later").says("OK\n");
+        .assert_stdout(&format!("Snapshot saved at {path}\n"));
+    root.run("put foo later").assert_stdout("OK\n");
 
     let mut status = gatehouse();
     status.args(["snapshot", "status", path, "--write-out=json"]);
-    let status = String::from_utf8(run_to_end(status).stdout).unwrap();
+    let status = String::from_utf8(run_to_exit(status).stdout).unwrap();
     assert!(status.contains(r#""revision":3,"#), "{status}");
     root.run(&format!("snapshot status {path} --write-out=json"))
-        .says(&status);
+        .assert_stdout(&status);
 
     let mut new = Cluster::prepare(3, &["--bcrypt-cost=4"]);
     for member in &mut new.members {
-        let made = run_to_end(restore(member, &backup));
-        assert!(made.status.success(), "{made:?}");
-        fails(&run_to_end(restore(member, &backup)), "it exists already");
+        let restored = run_to_exit(restore_command(member, &backup));
+        assert!(restored.status.success(), "{restored:?}");
+        assert_failed(
+            &run_to_exit(restore_command(member, &backup)),
+            "it exists already",
+        );
         member.start();
     }
     for member in &mut new.members {
-        member.serves(1);
+        member.wait_until_ready(1);
     }
     let ctl = Etcdctl::user(&new.addresses(), "alice:alicepw");
-    ctl.run("get foo").says("foo\n2\n");
+    ctl.run("get foo").assert_stdout("foo\n2\n");
     assert!(ctl.run("lease list").stdout.starts_with("found 1 leases"));
     block_on(async {
         let clients = new.members.iter();
         let clients = clients.map(|member| Client::anonymous(&member.address()));
         let mut roots = Vec::new();
         for client in clients {
-            let stale = client.presenting("token", &token);
-            let (code, text) = refusal(stale.set("foo", "3").await).expect("an old token");
+            let stale = client.with_token("token", &token);
+            let (code, text) = grpc_error(stale.set("foo", "3").await).expect("an old token");
             assert_eq!(
                 (code, text.as_str()),
                 (16, "etcdserver: invalid auth token")
@@ -95,150 +98,154 @@ fn a_new_cluster_has_what_the_backup_had_and_takes_no_old_token() {
             .await
             .unwrap();
         assert!(status.auth_revision > 1 << 32, "{status:?}");
-        agree(&roots).await;
+        assert_members_agree(&roots).await;
     });
 }
 
 /// `testdata/gatehouse-6.backup` was written by an earlier version that used its own backup format.
 #[test]
-fn a_backup_of_an_earlier_version_is_restored() {
+fn backup_in_legacy_format_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
     let stored = directory.join("gatehouse-6.backup");
     let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
-    let whole = fs::read(&stored).unwrap();
+    let intact = fs::read(&stored).unwrap();
     let damaged = new.directory().join("damaged.db");
-    for (place, reason) in [
+    for (offset, reason) in [
         (19, "damaged.db: it has format"),
         (100, "damaged.db: it is damaged: it does not match"),
     ] {
-        let mut bytes = whole.clone();
-        bytes[place] ^= 1;
+        let mut bytes = intact.clone();
+        bytes[offset] ^= 1;
         fs::write(&damaged, bytes).unwrap();
-        fails(&run_to_end(restore(&new.members[0], &damaged)), reason);
+        assert_failed(
+            &run_to_exit(restore_command(&new.members[0], &damaged)),
+            reason,
+        );
     }
-    let made = run_to_end(restore(&new.members[0], &stored));
-    assert!(made.status.success(), "{made:?}");
+    let restored = run_to_exit(restore_command(&new.members[0], &stored));
+    assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
-    new.members[0].serves(1);
+    new.members[0].wait_until_ready(1);
     let root = Etcdctl::user(&new.addresses(), "root:rootpw");
-    root.run("get gone").says("gone\n4\n");
-    root.run("get gone --rev 6").says("gone\n3\n");
-    let alice = root.named("alice:alicepw");
-    alice.run("put /app/x 1").says("OK\n");
+    root.run("get gone").assert_stdout("gone\n4\n");
+    root.run("get gone --rev 6").assert_stdout("gone\n3\n");
+    let alice = root.with_user("alice:alicepw");
+    alice.run("put /app/x 1").assert_stdout("OK\n");
 }
 
 #[test]
-fn what_is_no_whole_backup_leaves_nothing_behind() {
+fn invalid_backup_is_rejected_and_leaves_no_files() {
     let old = Cluster::start(1, &[]);
     let ctl = Etcdctl::anonymous(&old.addresses());
-    ctl.run("put foo secret").says("OK\n");
+    ctl.run("put foo secret").assert_stdout("OK\n");
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     assert_eq!(ctl.run(&save).code, 0);
-    let whole = fs::read(&backup).unwrap();
+    let intact = fs::read(&backup).unwrap();
     let new = Cluster::prepare(1, &[]);
     let member = &new.members[0];
     let damaged = |change: &dyn Fn(&mut Vec<u8>)| {
-        let mut bytes = whole.clone();
+        let mut bytes = intact.clone();
         change(&mut bytes);
         fs::write(&backup, bytes).unwrap();
-        run_to_end(restore(member, &backup))
+        run_to_exit(restore_command(member, &backup))
     };
-    fails(
+    assert_failed(
         &damaged(&|bytes| bytes.truncate(5000)),
         "backup.db: it is cut short: it has 4608 bytes of",
     );
-    fails(
+    assert_failed(
         &damaged(&|bytes| bytes[100] ^= 1),
         "backup.db: it is damaged: it does not match its checksum",
     );
-    fails(
+    assert_failed(
         &damaged(&|bytes| bytes.clear()),
         "backup.db: it is no backup of a gatehouse cluster",
     );
-    fails(
-        &run_to_end(restore(member, Path::new("/nowhere/at/all"))),
+    assert_failed(
+        &run_to_exit(restore_command(member, Path::new("/nowhere/at/all"))),
         "/nowhere/at/all: cannot read it: No such file",
     );
-    let left: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
-    assert!(left.is_empty(), "{left:?}");
+    let leftovers: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
+    assert!(leftovers.is_empty(), "{leftovers:?}");
 }
 
 /// Without a quorum the cluster cannot serve a backup, but one member's data directory is enough to restore from.
 #[test]
-fn a_cluster_without_a_majority_lives_on_from_what_one_member_has() {
+fn cluster_without_quorum_is_restored_from_one_data_directory() {
     let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);
-    let (root, _) = guard(&old.addresses());
-    root.run("put foo 1").says("OK\n");
+    let (root, _) = set_up_auth(&old.addresses());
+    root.run("put foo 1").assert_stdout("OK\n");
     let last = Etcdctl::user(&old.members[0].address(), "root:rootpw");
-    last.run("get foo").says("foo\n1\n");
+    last.run("get foo").assert_stdout("foo\n1\n");
     let backup = old.directory().join("backup.db");
     let save = |data_dir: &Path| {
         let mut save = gatehouse();
         save.args(["snapshot", "save"]).arg(&backup);
-        run_to_end({
+        run_to_exit({
             save.arg("--data-dir").arg(data_dir);
             save
         })
     };
-    fails(&save(&old.members[0].data_dir), "another process");
-    fails(&save(old.directory()), "no member has run with it");
+    assert_failed(&save(&old.members[0].data_dir), "another process");
+    assert_failed(&save(old.directory()), "no member has run with it");
     for member in &mut old.members {
         member.kill();
     }
     // The temporary file's path is occupied by something that the command did not create.
-    let taken = old.directory().join("backup.db.part");
-    fs::create_dir(&taken).unwrap();
-    fails(&save(&old.members[0].data_dir), "it exists already");
-    fs::remove_dir(&taken).unwrap();
+    let occupied = old.directory().join("backup.db.part");
+    fs::create_dir(&occupied).unwrap();
+    assert_failed(&save(&old.members[0].data_dir), "it exists already");
+    fs::remove_dir(&occupied).unwrap();
     let saved = save(&old.members[0].data_dir);
     assert!(saved.status.success(), "{saved:?}");
 
     let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
-    let made = run_to_end(restore(&new.members[0], &backup));
-    assert!(made.status.success(), "{made:?}");
+    let restored = run_to_exit(restore_command(&new.members[0], &backup));
+    assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
-    new.members[0].serves(1);
+    new.members[0].wait_until_ready(1);
     let ctl = Etcdctl::user(&new.addresses(), "alice:alicepw");
-    ctl.run("get foo").says("foo\n1\n");
+    ctl.run("get foo").assert_stdout("foo\n1\n");
 }
 
 /// With auth enabled, a member needs a quorum to verify that the caller is an administrator. With auth disabled, there
 /// is nothing to verify.
 #[test]
-fn survivors_without_auth_hand_out_what_they_have() {
+fn member_without_quorum_serves_snapshot_only_with_auth_disabled() {
     let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     Etcdctl::anonymous(&old.addresses())
         .run("put foo 1")
-        .says("OK\n");
-    let last = Etcdctl::anonymous(&old.members[0].address());
-    last.run("get foo").says("foo\n1\n");
+        .assert_stdout("OK\n");
+    let survivor = Etcdctl::anonymous(&old.members[0].address());
+    survivor.run("get foo").assert_stdout("foo\n1\n");
     for at in [1, 2] {
         old.members[at].kill();
     }
-    last.run(&save)
-        .says(&format!("Snapshot saved at {}\n", backup.display()));
+    survivor
+        .run(&save)
+        .assert_stdout(&format!("Snapshot saved at {}\n", backup.display()));
     let mut new = Cluster::prepare(1, &[]);
-    let made = run_to_end(restore(&new.members[0], &backup));
-    assert!(made.status.success(), "{made:?}");
+    let restored = run_to_exit(restore_command(&new.members[0], &backup));
+    assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
-    new.members[0].serves(1);
+    new.members[0].wait_until_ready(1);
     Etcdctl::anonymous(&new.addresses())
         .run("get foo")
-        .says("foo\n1\n");
+        .assert_stdout("foo\n1\n");
 
     for at in [1, 2] {
         old.members[at].start();
-        old.members[at].serves(2);
+        old.members[at].wait_until_ready(2);
     }
-    let (root, _) = guard(&old.addresses());
-    let last = root.at(&old.members[0].address());
-    last.run("get foo").says("foo\n1\n");
+    let (root, _) = set_up_auth(&old.addresses());
+    let survivor = root.with_endpoints(&old.members[0].address());
+    survivor.run("get foo").assert_stdout("foo\n1\n");
     for at in [1, 2] {
         old.members[at].kill();
     }
-    let refused = last.run(&save);
+    let refused = survivor.run(&save);
     assert_ne!(refused.code, 0, "{refused:?}");
 }

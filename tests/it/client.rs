@@ -15,7 +15,7 @@ use v3electionpb::election_client::ElectionClient;
 use v3lockpb::lock_client::LockClient;
 
 /// Timeout for a single call.
-const LIMIT: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// gRPC connection to one member, with an optional credential.
 #[derive(Clone)]
@@ -26,17 +26,17 @@ pub(crate) struct Client {
 }
 
 /// Runs a future to completion on a new single-threaded runtime.
-pub(crate) fn block_on<T>(story: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap()
-        .block_on(story)
+        .block_on(future)
 }
 
 /// Returns the numeric gRPC code and the message of an error, or `None` on success.
-pub(crate) fn refusal<T>(answer: Result<T, Status>) -> Option<(i32, String)> {
-    answer
+pub(crate) fn grpc_error<T>(response: Result<T, Status>) -> Option<(i32, String)> {
+    response
         .err()
         .map(|status| (i32::from(status.code()), status.message().to_owned()))
 }
@@ -49,10 +49,10 @@ macro_rules! calls {
                 pub(crate) async fn $name(&self, message: $pb::$request) -> Result<$pb::$response, Status> {
                     let mut client = $client::new(self.channel.clone());
                     let call = async |mut request: Request<$pb::$request>| {
-                        self.sign(&mut request);
+                        self.attach_token(&mut request);
                         client.$name(request).await
                     };
-                    Ok(with_deadline(LIMIT, message, call).await?.into_inner())
+                    Ok(with_deadline(CALL_TIMEOUT, message, call).await?.into_inner())
                 }
             )*
         }
@@ -115,11 +115,11 @@ calls! { pb;
 impl Client {
     /// Creates a client for `address` that sends no credential.
     pub(crate) fn anonymous(address: &str) -> Client {
-        Client::over(Channel::new(address, ChannelOptions::default()))
+        Client::from_channel(Channel::new(address, ChannelOptions::default()))
     }
 
     /// Creates a client on an existing channel that sends no credential.
-    pub(crate) fn over(channel: Channel) -> Client {
+    pub(crate) fn from_channel(channel: Channel) -> Client {
         Client {
             channel,
             token: None,
@@ -127,7 +127,7 @@ impl Client {
     }
 
     /// Returns a client on the same connection that sends `token` under the metadata key `key`.
-    pub(crate) fn presenting(&self, key: &'static str, token: &str) -> Client {
+    pub(crate) fn with_token(&self, key: &'static str, token: &str) -> Client {
         Client {
             token: Some((key, token.to_owned())),
             ..self.clone()
@@ -137,7 +137,7 @@ impl Client {
     /// Logs in and returns a client on the same connection that sends the resulting token.
     pub(crate) async fn logged_in(&self, name: &str, password: &str) -> Client {
         let token = self.login(name, password).await.unwrap();
-        self.presenting("token", &token)
+        self.with_token("token", &token)
     }
 
     /// Calls Authenticate and returns the token.
@@ -173,8 +173,8 @@ impl Client {
     /// Calls RangeStream and waits for the first response.
     pub(crate) async fn range_stream(&self, range: pb::RangeRequest) -> Result<(), Status> {
         let mut client = KvClient::new(self.channel.clone());
-        let answers = client.range_stream(self.request(range)).await?;
-        first(answers.into_inner()).await.map(drop)
+        let responses = client.range_stream(self.request(range)).await?;
+        first_message(responses.into_inner()).await.map(drop)
     }
 
     /// Opens an Observe stream, which reports the current and each later leader of the election `name`.
@@ -184,17 +184,17 @@ impl Client {
     ) -> Result<tonic::Streaming<v3electionpb::LeaderResponse>, Status> {
         let name = name.to_owned().into();
         let mut client = ElectionClient::new(self.channel.clone());
-        let question = self.request(v3electionpb::LeaderRequest { name });
-        Ok(client.observe(question).await?.into_inner())
+        let request = self.request(v3electionpb::LeaderRequest { name });
+        Ok(client.observe(request).await?.into_inner())
     }
 
     /// Calls Snapshot and waits for the first chunk.
     pub(crate) async fn snapshot(&self) -> Result<(), Status> {
         let mut client = MaintenanceClient::new(self.channel.clone());
-        let pieces = client
+        let chunks = client
             .snapshot(self.request(pb::SnapshotRequest {}))
             .await?;
-        first(pieces.into_inner()).await.map(drop)
+        first_message(chunks.into_inner()).await.map(drop)
     }
 
     /// Renews a lease once.
@@ -202,7 +202,7 @@ impl Client {
         &self,
         id: i64,
     ) -> Result<pb::LeaseKeepAliveResponse, Status> {
-        first(self.keep_alive_stream(vec![id]).await?).await
+        first_message(self.keep_alive_stream(vec![id]).await?).await
     }
 
     /// Sends one keep-alive request for each lease in `ids` on a single stream, and returns the response stream.
@@ -225,12 +225,12 @@ impl Client {
         create: pb::WatchCreateRequest,
     ) -> Result<pb::WatchResponse, Status> {
         let create = pb::watch_request::RequestUnion::CreateRequest(create);
-        let mut answers = self.ask_on_one_stream(vec![create], 1).await?;
-        Ok(answers.remove(0))
+        let mut responses = self.watch_responses(vec![create], 1).await?;
+        Ok(responses.remove(0))
     }
 
     /// Sends `messages` on one watch stream and returns the first `count` responses.
-    pub(crate) async fn ask_on_one_stream(
+    pub(crate) async fn watch_responses(
         &self,
         messages: Vec<pb::watch_request::RequestUnion>,
         count: usize,
@@ -241,29 +241,29 @@ impl Client {
         let mut client = WatchClient::new(self.channel.clone());
         let request = self.request(tokio_stream::iter(messages.collect::<Vec<_>>()));
         let mut stream = client.watch(request).await?.into_inner();
-        let mut answers = Vec::new();
-        while answers.len() < count {
-            let answer = timeout(LIMIT, stream.message()).await;
-            let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
-            answers.push(answer.ok_or_else(|| Status::aborted("the stream has ended"))?);
+        let mut responses = Vec::new();
+        while responses.len() < count {
+            let response = timeout(CALL_TIMEOUT, stream.message()).await;
+            let response = response.map_err(|_| Status::deadline_exceeded("no answer"))??;
+            responses.push(response.ok_or_else(|| Status::aborted("the stream has ended"))?);
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
-        self.sign(&mut request);
+        self.attach_token(&mut request);
         request
     }
 
-    fn sign<M>(&self, request: &mut Request<M>) {
+    fn attach_token<M>(&self, request: &mut Request<M>) {
         if let Some((key, token)) = &self.token {
             request.metadata_mut().insert(*key, token.parse().unwrap());
         }
     }
 }
 
-async fn first<M>(mut answers: tonic::Streaming<M>) -> Result<M, Status> {
-    let answer = answers.message().await?;
-    answer.ok_or_else(|| Status::unavailable("the stream has no answer"))
+async fn first_message<M>(mut responses: tonic::Streaming<M>) -> Result<M, Status> {
+    let response = responses.message().await?;
+    response.ok_or_else(|| Status::unavailable("the stream has no answer"))
 }

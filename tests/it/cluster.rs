@@ -1,8 +1,8 @@
 //! Tests of a three-member cluster: acknowledged writes survive crashes, and members stay consistent.
 
-use crate::client::{Client, block_on, refusal};
-use crate::etcdctl::guard;
-use crate::harness::{Cluster, PATIENCE};
+use crate::client::{Client, block_on, grpc_error};
+use crate::etcdctl::set_up_auth;
+use crate::harness::{Cluster, WAIT_TIMEOUT};
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,24 +12,24 @@ use std::time::{Duration, Instant};
 /// Retries an operation until it succeeds, because requests fail for a while during a leader election.
 ///
 /// # Panics
-/// Panics with `what` and the last error if the operation still fails after `PATIENCE`.
-pub(crate) async fn persistent<T, E: std::fmt::Display>(
+/// Panics with `what` and the last error if the operation still fails after `WAIT_TIMEOUT`.
+pub(crate) async fn retry<T, E: std::fmt::Display>(
     what: &str,
-    mut ask: impl AsyncFnMut() -> Result<T, E>,
+    mut operation: impl AsyncFnMut() -> Result<T, E>,
 ) -> T {
     let start = Instant::now();
     loop {
-        match ask().await {
-            Ok(answer) => return answer,
-            Err(error) => assert!(start.elapsed() < PATIENCE, "{what}: {error}"),
+        match operation().await {
+            Ok(value) => return value,
+            Err(error) => assert!(start.elapsed() < WAIT_TIMEOUT, "{what}: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 /// Waits for a leader and returns its index in `clients`.
-pub(crate) async fn leader(clients: &[Client]) -> usize {
-    persistent("a leader", async || {
+pub(crate) async fn find_leader(clients: &[Client]) -> usize {
+    retry("a leader", async || {
         for (at, client) in clients.iter().enumerate() {
             let status = client.status(pb::StatusRequest {}).await;
             let Ok(status) = status else { continue };
@@ -66,9 +66,9 @@ pub(crate) async fn write_until(
 }
 
 #[test]
-fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
+fn acknowledged_writes_survive_leader_kill_and_members_converge() {
     let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    guard(&cluster.addresses());
+    set_up_auth(&cluster.addresses());
     block_on(async {
         let anonymous: Vec<Client> = cluster
             .members
@@ -76,13 +76,13 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             .map(|member| Client::anonymous(&member.address()))
             .collect();
         // The token from a single login must be valid on every member.
-        let token = persistent("a login", async || {
+        let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await
         })
         .await;
         let clients: Vec<Client> = anonymous
             .iter()
-            .map(|client| client.presenting("token", &token))
+            .map(|client| client.with_token("token", &token))
             .collect();
 
         let stop = Arc::new(AtomicBool::new(false));
@@ -101,9 +101,9 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             })
             .collect();
         let count = || acknowledged.lock().unwrap().len();
-        let more = async |wanted: usize| {
+        let wait_for_writes = async |wanted: usize| {
             let target = count() + wanted;
-            persistent("more writes", async || {
+            retry("more writes", async || {
                 if count() >= target {
                     Ok(())
                 } else {
@@ -113,15 +113,15 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             .await;
         };
 
-        more(100).await;
-        let killed = leader(&clients).await;
+        wait_for_writes(100).await;
+        let killed = find_leader(&clients).await;
         cluster.members[killed].kill();
-        more(100).await;
-        let next = leader(&clients).await;
+        wait_for_writes(100).await;
+        let next = find_leader(&clients).await;
         assert_ne!(next, killed, "the killed member answers");
         cluster.members[killed].start();
-        cluster.members[killed].serves(2);
-        more(50).await;
+        cluster.members[killed].wait_until_ready(2);
+        wait_for_writes(50).await;
         stop.store(true, Ordering::Relaxed);
         for writer in writers {
             writer.await.unwrap();
@@ -129,20 +129,20 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
 
         let acknowledged = acknowledged.lock().unwrap().clone();
         for client in &clients {
-            holds(client, &acknowledged).await;
+            assert_has_writes(client, &acknowledged).await;
         }
-        agree(&clients).await;
+        assert_members_agree(&clients).await;
     });
 }
 
 /// Asserts that the member behind `client` has every acknowledged write.
-pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, String>) {
+pub(crate) async fn assert_has_writes(client: &Client, acknowledged: &BTreeMap<String, String>) {
     let everything = pb::RangeRequest {
         key: "foo/".into(),
         range_end: "foo0".into(),
         ..Default::default()
     };
-    let found = persistent("a read", async || client.range(everything.clone()).await).await;
+    let found = retry("a read", async || client.range(everything.clone()).await).await;
     let found: BTreeMap<&[u8], &[u8]> = found
         .kvs
         .iter()
@@ -154,8 +154,8 @@ pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, Strin
 }
 
 /// Asserts that all members have the same keys, auth state and digest of apply results at one applied index.
-pub(crate) async fn agree(clients: &[Client]) {
-    persistent("members at one index", async || {
+pub(crate) async fn assert_members_agree(clients: &[Client]) {
+    retry("members at one index", async || {
         let mut hashes = Vec::new();
         for client in clients {
             let hash = client
@@ -184,9 +184,9 @@ pub(crate) async fn agree(clients: &[Client]) {
 }
 
 #[test]
-fn a_token_is_good_at_every_member_at_once() {
+fn new_token_is_immediately_valid_on_every_member() {
     let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    guard(&cluster.addresses());
+    set_up_auth(&cluster.addresses());
     block_on(async {
         let clients: Vec<Client> = cluster
             .members
@@ -196,7 +196,7 @@ fn a_token_is_good_at_every_member_at_once() {
         for round in 0..10 {
             let token = clients[round % 3].login("root", "rootpw").await.unwrap();
             for (at, client) in clients.iter().enumerate() {
-                let bearer = client.presenting("token", &token);
+                let bearer = client.with_token("token", &token);
                 bearer.set("foo", &format!("{round}.{at}")).await.unwrap();
                 let serializable = pb::RangeRequest {
                     key: "foo".into(),
@@ -210,7 +210,7 @@ fn a_token_is_good_at_every_member_at_once() {
 }
 
 #[test]
-fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
+fn member_without_quorum_serves_only_status_and_serializable_reads() {
     let mut cluster = Cluster::start(
         3,
         &[
@@ -224,7 +224,7 @@ fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
         client.set("foo", "bar").await.unwrap();
         cluster.members[1].kill();
         cluster.members[2].kill();
-        let lonely = persistent("no leader", async || {
+        let leaderless = retry("no leader", async || {
             let status = client
                 .status(pb::StatusRequest {})
                 .await
@@ -235,21 +235,24 @@ fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
                 Err("still a leader".to_owned())
             }
         });
-        assert_eq!(lonely.await.errors, ["etcdserver: no leader"]);
+        assert_eq!(leaderless.await.errors, ["etcdserver: no leader"]);
         let serializable = pb::RangeRequest {
             key: "foo".into(),
             serializable: true,
             ..Default::default()
         };
-        let old = client.range(serializable.clone()).await;
-        assert_eq!(old.unwrap().count, 1);
+        let stale = client.range(serializable.clone()).await;
+        assert_eq!(stale.unwrap().count, 1);
         // Even a serializable read fails if the client requires a leader.
-        let led = client.presenting("hasleader", "true");
+        let require_leader = client.with_token("hasleader", "true");
         let no_leader = (14, "etcdserver: no leader".to_owned());
-        assert_eq!(refusal(led.range(serializable).await), Some(no_leader));
-        let refused = client.get("foo").await.unwrap_err();
-        assert_eq!(i32::from(refused.code()), 14, "{refused}");
-        let refused = client.set("foo", "lost").await.unwrap_err();
-        assert_eq!(i32::from(refused.code()), 14, "{refused}");
+        assert_eq!(
+            grpc_error(require_leader.range(serializable).await),
+            Some(no_leader)
+        );
+        let error = client.get("foo").await.unwrap_err();
+        assert_eq!(i32::from(error.code()), 14, "{error}");
+        let error = client.set("foo", "lost").await.unwrap_err();
+        assert_eq!(i32::from(error.code()), 14, "{error}");
     });
 }

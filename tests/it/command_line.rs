@@ -1,6 +1,6 @@
 //! Tests of command-line validation, startup errors and exit codes.
 
-use crate::harness::{Cluster, gatehouse, run_to_end};
+use crate::harness::{Cluster, gatehouse, run_to_exit};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
@@ -10,13 +10,13 @@ fn stderr(output: &Output) -> String {
 }
 
 #[track_caller]
-fn says(output: &Output, expected: &str) {
-    let said = stderr(output);
-    assert!(said.contains(expected), "{said}");
+fn assert_stderr_contains(output: &Output, expected: &str) {
+    let text = stderr(output);
+    assert!(text.contains(expected), "{text}");
 }
 
 #[test]
-fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
+fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
     for (flags, expected) in [
         (
             &["--initial-cluster-state=old"][..],
@@ -49,7 +49,7 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
     ] {
         let mut command = gatehouse();
         command.args(flags);
-        let output = run_to_end(command);
+        let output = run_to_exit(command);
         assert_eq!(output.status.code(), Some(2), "{flags:?}");
         assert!(
             stderr(&output).contains(expected),
@@ -61,20 +61,20 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
 }
 
 #[test]
-fn variables_stand_in_for_flags_and_flags_win() {
+fn environment_variables_set_flags_and_command_line_overrides_them() {
     let mut command = gatehouse();
     command.env("ETCD_BCRYPT_COST", "99");
-    let output = run_to_end(command);
+    let output = run_to_exit(command);
     assert_eq!(output.status.code(), Some(2));
-    says(&output, "invalid value '99' for '--bcrypt-cost");
+    assert_stderr_contains(&output, "invalid value '99' for '--bcrypt-cost");
 
     let mut command = gatehouse();
     command
         .env("ETCD_AUTO_COMPACTION_MODE", "revision")
         .env("ETCD_AUTO_COMPACTION_RETENTION", "1h");
-    let output = run_to_end(command);
+    let output = run_to_exit(command);
     assert_eq!(output.status.code(), Some(2));
-    says(
+    assert_stderr_contains(
         &output,
         "invalid value '1h' for '--auto-compaction-retention'",
     );
@@ -83,12 +83,12 @@ fn variables_stand_in_for_flags_and_flags_win() {
     command
         .env("ETCD_BCRYPT_COST", "99")
         .args(["--bcrypt-cost=4", "--election-timeout=100"]);
-    let output = run_to_end(command);
-    says(&output, "--election-timeout");
+    let output = run_to_exit(command);
+    assert_stderr_contains(&output, "--election-timeout");
 }
 
 #[test]
-fn a_port_in_use_is_named() {
+fn port_in_use_error_names_the_address() {
     let cluster = Cluster::prepare(1, &[]);
     let member = &cluster.members[0];
     let port: u16 = member
@@ -99,14 +99,14 @@ fn a_port_in_use_is_named() {
         .parse()
         .unwrap();
     let _taken = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
-    let output = run_to_end(member.command());
+    let output = run_to_exit(member.command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, &member.address());
-    says(&output, "in use");
+    assert_stderr_contains(&output, &member.address());
+    assert_stderr_contains(&output, "in use");
 }
 
 #[test]
-fn a_data_directory_serves_one_process_and_only_its_owner_may_look() {
+fn data_directory_is_locked_and_accessible_only_to_its_owner() {
     let cluster = Cluster::start(1, &[]);
     let member = &cluster.members[0];
     let mode = std::fs::metadata(&member.data_dir)
@@ -118,20 +118,20 @@ fn a_data_directory_serves_one_process_and_only_its_owner_may_look() {
     // The second member has its own ports, so only the shared data directory can make it fail.
     let mut other = Cluster::prepare(1, &[]);
     other.members[0].data_dir = member.data_dir.clone();
-    let output = run_to_end(other.members[0].command());
+    let output = run_to_exit(other.members[0].command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, "another process");
+    assert_stderr_contains(&output, "another process");
 }
 
 #[test]
-fn a_member_that_is_told_to_stop_ends_with_code_0() {
+fn member_exits_with_code_0_on_sigterm() {
     let mut cluster = Cluster::start(1, &[]);
     let status = cluster.members[0].terminate();
     assert_eq!(status.code(), Some(0), "{}", cluster.members[0].log());
 }
 
 #[test]
-fn an_empty_variable_says_nothing() {
+fn empty_environment_variable_is_ignored() {
     let cluster = Cluster::prepare(1, &["--election-timeout=100"]);
     let mut command = cluster.members[0].command();
     for name in [
@@ -143,24 +143,24 @@ fn an_empty_variable_says_nothing() {
     ] {
         command.env(format!("ETCD_{name}"), "");
     }
-    let output = run_to_end(command);
+    let output = run_to_exit(command);
     // The error is about the invalid flag, not about an empty variable.
-    says(&output, "--election-timeout");
+    assert_stderr_contains(&output, "--election-timeout");
 }
 
 #[test]
-fn the_data_of_an_etcd_member_is_no_place_for_a_new_store() {
+fn member_refuses_to_start_in_etcd_data_directory() {
     let cluster = Cluster::prepare(1, &[]);
     let member = &cluster.members[0];
     std::fs::create_dir_all(member.data_dir.join("member/snap")).unwrap();
-    let output = run_to_end(member.command());
+    let output = run_to_exit(member.command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, "the data of an etcd member");
+    assert_stderr_contains(&output, "the data of an etcd member");
     assert!(!member.data_dir.join("member.redb").exists());
 }
 
 #[test]
-fn certificates_that_nothing_uses_are_named() {
+fn unused_tls_flags_are_logged() {
     let mut cluster = Cluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
     cluster.members[0].terminate();
     let log = cluster.members[0].log();

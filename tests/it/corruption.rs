@@ -1,16 +1,16 @@
 //! Tests corruption detection on a cluster restored from two different backups. Its members have different data, which
 //! raft alone would never notice.
 
-use crate::backup::restore;
+use crate::backup::restore_command;
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually, run_to_end};
+use crate::harness::{Cluster, eventually, run_to_exit};
 use std::path::PathBuf;
 
 /// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.
-fn backed_up(value: &str) -> (Cluster, PathBuf) {
+fn cluster_with_backup(value: &str) -> (Cluster, PathBuf) {
     let cluster = Cluster::start(1, &[]);
     let ctl = Etcdctl::anonymous(&cluster.addresses());
-    ctl.run(&format!("put foo {value}")).says("OK\n");
+    ctl.run(&format!("put foo {value}")).assert_stdout("OK\n");
     let backup = cluster.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     assert_eq!(ctl.run(&save).code, 0);
@@ -18,53 +18,57 @@ fn backed_up(value: &str) -> (Cluster, PathBuf) {
 }
 
 #[test]
-fn a_member_with_other_data_does_not_start_and_stops_the_cluster_if_it_does() {
-    let ((_right, right), (_wrong, wrong)) = (backed_up("right"), backed_up("wrong"));
+fn diverged_member_fails_initial_check_and_raises_corrupt_alarm() {
+    let ((_right, right), (_wrong, wrong)) =
+        (cluster_with_backup("right"), cluster_with_backup("wrong"));
     let mut cluster = Cluster::prepare(3, &["--initial-corrupt-check", "--corrupt-check-time=0s"]);
     for (member, backup) in cluster.members.iter().zip([&right, &right, &wrong]) {
-        let made = run_to_end(restore(member, backup));
-        assert!(made.status.success(), "{made:?}");
+        let restored = run_to_exit(restore_command(member, backup));
+        assert!(restored.status.success(), "{restored:?}");
     }
-    let [first, second, odd] = &mut cluster.members[..] else {
+    let [first, second, diverged] = &mut cluster.members[..] else {
         panic!("there are three");
     };
-    for member in [&mut *first, &mut *second, &mut *odd] {
+    for member in [&mut *first, &mut *second, &mut *diverged] {
         member.start();
     }
-    first.serves(1);
-    second.serves(1);
-    assert_eq!(odd.ends().code(), Some(1));
-    let log = odd.log();
+    first.wait_until_ready(1);
+    second.wait_until_ready(1);
+    assert_eq!(diverged.wait_for_exit().code(), Some(1));
+    let log = diverged.log();
     assert!(log.contains("the data of this member is corrupt"), "{log}");
     let ctl = Etcdctl::anonymous(&first.address());
-    ctl.run("get foo").says("foo\nright\n");
+    ctl.run("get foo").assert_stdout("foo\nright\n");
 
     first.kill();
     second.kill();
-    for member in [&mut *first, &mut *second, &mut *odd] {
+    for member in [&mut *first, &mut *second, &mut *diverged] {
         member.flags.retain(|flag| !flag.contains("corrupt-check"));
-        let often = "--experimental-corrupt-check-time=300ms".to_owned();
-        member.flags.push(often);
+        let frequent_check = "--experimental-corrupt-check-time=300ms".to_owned();
+        member.flags.push(frequent_check);
     }
     first.start();
     second.start();
-    first.serves(2);
-    second.serves(2);
-    odd.start();
+    first.wait_until_ready(2);
+    second.wait_until_ready(2);
+    diverged.start();
     let alarm = eventually("an alarm", || {
         let listed = ctl.run("alarm list").stdout;
         (!listed.is_empty()).then_some(listed)
     });
     let members = ctl.run("member list").stdout;
-    let row = members.lines().find(|row| row.contains(&odd.peer_url()));
+    let row = members
+        .lines()
+        .find(|row| row.contains(&diverged.peer_url()));
     let id = row.unwrap().split(',').next().unwrap();
     let number = u64::from_str_radix(id, 16).unwrap();
     assert_eq!(alarm, format!("memberID:{number} alarm:CORRUPT \n"));
-    ctl.run("get foo").refuses(1, "etcdserver: corrupt cluster");
+    ctl.run("get foo")
+        .assert_error(1, "etcdserver: corrupt cluster");
 
     eventually("a removal", || {
         let removed = ctl.run(&format!("member remove {id}"));
         (removed.code == 0).then_some(())
     });
-    ctl.run("get foo").says("foo\nright\n");
+    ctl.run("get foo").assert_stdout("foo\nright\n");
 }

@@ -2,7 +2,7 @@
 //!
 //! If etcd is not installed, tests print a notice and skip their assertions about etcd.
 
-use crate::client::{Client, block_on, refusal};
+use crate::client::{Client, block_on, grpc_error};
 use crate::harness::{eventually, free_port};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,26 +12,26 @@ use tempfile::TempDir;
 
 /// Version of an etcd release: major, minor and patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Version(pub(crate) [u32; 3]);
+pub(crate) struct EtcdVersion(pub(crate) [u32; 3]);
 
-impl Version {
+impl EtcdVersion {
     /// Parses a version such as `3.4.23`.
-    pub(crate) fn parse(text: &str) -> Option<Version> {
+    pub(crate) fn parse(text: &str) -> Option<EtcdVersion> {
         let mut numbers = text.trim().split('.').map(str::parse);
         let mut next = || numbers.next()?.ok();
-        let version = Version([next()?, next()?, next()?]);
+        let version = EtcdVersion([next()?, next()?, next()?]);
         numbers.next().is_none().then_some(version)
     }
 
     /// Returns the version of the `etcd` on `PATH`. Prints a notice and returns `None` if etcd is not installed.
-    pub(crate) fn installed() -> Option<Version> {
+    pub(crate) fn installed() -> Option<EtcdVersion> {
         let Ok(output) = Command::new("etcd").arg("--version").output() else {
             eprintln!("no etcd is installed (Debian: etcd-server): what it answers is not checked");
             return None;
         };
         let text = String::from_utf8(output.stdout).unwrap();
         let version = text.lines().next().and_then(|line| line.split(": ").nth(1));
-        let version = version.and_then(Version::parse);
+        let version = version.and_then(EtcdVersion::parse);
         assert!(version.is_some(), "etcd does not say its version: {text}");
         version
     }
@@ -40,11 +40,11 @@ impl Version {
     /// (`3.4.42`, `3.5.28`, `3.6.9`).
     ///
     /// If `releases` has no entry for this version's series, the version must be older than every entry.
-    pub(crate) fn is_before(self, releases: &[Version]) -> bool {
-        let line = |version: Version| (version.0[0], version.0[1]);
+    pub(crate) fn is_before(self, releases: &[EtcdVersion]) -> bool {
+        let series = |version: EtcdVersion| (version.0[0], version.0[1]);
         let own = releases
             .iter()
-            .find(|release| line(**release) == line(self));
+            .find(|release| series(**release) == series(self));
         match own {
             Some(release) => self < *release,
             None => releases.iter().all(|release| self < *release),
@@ -53,25 +53,25 @@ impl Version {
 }
 
 /// Running etcd cluster with a temporary data directory. Dropping it kills the processes.
-pub(crate) struct Etcd {
-    members: Vec<Member>,
+pub(crate) struct EtcdCluster {
+    members: Vec<EtcdMember>,
     directory: TempDir,
 }
 
-struct Member {
+struct EtcdMember {
     client_port: u16,
     command: Command,
     child: Child,
 }
 
-impl Etcd {
-    /// Starts one member with its data in [`crate::harness::scratch`], and waits until it serves requests.
-    pub(crate) fn start() -> Etcd {
-        Etcd::start_in(crate::harness::scratch(), 1, &[])
+impl EtcdCluster {
+    /// Starts one member with its data in [`crate::harness::scratch_dir`], and waits until it serves requests.
+    pub(crate) fn start() -> EtcdCluster {
+        EtcdCluster::start_in(crate::harness::scratch_dir(), 1, &[])
     }
 
     /// Starts `size` members with their data in `directory` and the extra `flags`, and waits until all serve requests.
-    pub(crate) fn start_in(directory: TempDir, size: usize, flags: &[String]) -> Etcd {
+    pub(crate) fn start_in(directory: TempDir, size: usize, flags: &[String]) -> EtcdCluster {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
             .iter()
@@ -82,14 +82,14 @@ impl Etcd {
             let mut command = command(directory.path(), at, client_port, peer_port);
             command.arg(format!("--initial-cluster={}", listed.join(",")));
             let child = command.args(flags).spawn().unwrap();
-            Member {
+            EtcdMember {
                 client_port,
                 command,
                 child,
             }
         };
         let members = ports.into_iter().enumerate().map(member).collect();
-        let mut etcd = Etcd { members, directory };
+        let mut etcd = EtcdCluster { members, directory };
         for at in 0..size {
             eventually("etcd", || {
                 let ended = etcd.members[at].child.try_wait().unwrap();
@@ -99,7 +99,7 @@ impl Etcd {
                 let client = Client::anonymous(&etcd.addresses()[at]);
                 // With auth enabled, an anonymous read fails with `InvalidArgument` (3), which also shows that the
                 // member is up.
-                let refused = refusal(block_on(client.get("any")));
+                let refused = grpc_error(block_on(client.get("any")));
                 refused.is_none_or(|(code, _)| code == 3).then_some(())
             });
         }
@@ -113,12 +113,12 @@ impl Etcd {
 
     /// Returns the client address (`host:port`) of every member.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let address = |member: &Member| format!("127.0.0.1:{}", member.client_port);
+        let address = |member: &EtcdMember| format!("127.0.0.1:{}", member.client_port);
         self.members.iter().map(address).collect()
     }
 
     /// Returns the process ids of the members.
-    pub(crate) fn processes(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.members.iter().map(|m| m.child.id()).collect()
     }
 
@@ -130,9 +130,9 @@ impl Etcd {
     /// Stops the first member with SIGTERM and starts it again. Returns the time at which the new process was spawned.
     pub(crate) fn restart(&mut self) -> Instant {
         let member = &mut self.members[0];
-        let mut end = Command::new("kill");
-        end.arg("-TERM").arg(member.child.id().to_string());
-        assert!(end.status().unwrap().success());
+        let mut kill = Command::new("kill");
+        kill.arg("-TERM").arg(member.child.id().to_string());
+        assert!(kill.status().unwrap().success());
         member.child.wait().unwrap();
         let start = Instant::now();
         member.child = member.command.spawn().unwrap();
@@ -170,7 +170,7 @@ fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Com
     command
 }
 
-impl Drop for Etcd {
+impl Drop for EtcdCluster {
     fn drop(&mut self) {
         // Errors are ignored because a process may have exited already.
         for member in &mut self.members {
@@ -181,8 +181,8 @@ impl Drop for Etcd {
 }
 
 #[test]
-fn a_release_is_before_a_change_by_its_own_line_of_releases() {
-    let version = |text: &str| Version::parse(text).unwrap();
+fn version_is_compared_with_release_of_its_own_minor_series() {
+    let version = |text: &str| EtcdVersion::parse(text).unwrap();
     let fixed = ["3.4.42", "3.5.28", "3.6.9"].map(version);
     for (release, before) in [
         ("3.3.99", true),
@@ -196,6 +196,6 @@ fn a_release_is_before_a_change_by_its_own_line_of_releases() {
         assert_eq!(version(release).is_before(&fixed), before, "{release}");
     }
     assert!(version("3.4.99").is_before(&["3.6.0"].map(version)));
-    assert_eq!(Version::parse("3.4"), None);
-    assert_eq!(Version::parse("3.4.1.2"), None);
+    assert_eq!(EtcdVersion::parse("3.4"), None);
+    assert_eq!(EtcdVersion::parse("3.4.1.2"), None);
 }

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 /// Exit code and output of one `etcdctl` invocation.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct EtcdctlOutput {
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-impl Answer {
+impl EtcdctlOutput {
     /// Asserts that the command succeeded and printed exactly `stdout`.
     #[track_caller]
-    pub(crate) fn says(self, stdout: &str) {
+    pub(crate) fn assert_stdout(self, stdout: &str) {
         assert_eq!(
             (self.code, self.stdout.as_str()),
             (0, stdout),
@@ -27,14 +27,18 @@ impl Answer {
 
     /// Asserts that the command succeeded and that its standard output contains `text`.
     #[track_caller]
-    pub(crate) fn has(self, text: &str) {
-        let has = self.code == 0 && self.stdout.contains(text);
-        assert!(has, "{text:?} is not in {:?} {}", self.stdout, self.stderr);
+    pub(crate) fn assert_contains(self, text: &str) {
+        let found = self.code == 0 && self.stdout.contains(text);
+        assert!(
+            found,
+            "{text:?} is not in {:?} {}",
+            self.stdout, self.stderr
+        );
     }
 
     /// Asserts that the exit code is `code` and that the last line of standard error is `Error: ` followed by `text`.
     #[track_caller]
-    pub(crate) fn refuses(self, code: i32, text: &str) {
+    pub(crate) fn assert_error(self, code: i32, text: &str) {
         let last = self.stderr.lines().last().unwrap_or_default();
         assert_eq!(
             (self.code, last),
@@ -70,7 +74,7 @@ impl Etcdctl {
     }
 
     /// Returns a copy of this runner that connects to `endpoints`.
-    pub(crate) fn at(&self, endpoints: &str) -> Etcdctl {
+    pub(crate) fn with_endpoints(&self, endpoints: &str) -> Etcdctl {
         Etcdctl {
             endpoints: endpoints.to_owned(),
             ..self.clone()
@@ -79,22 +83,22 @@ impl Etcdctl {
 
     /// Creates a runner that logs in as `user`, given as `NAME:PASSWORD`.
     pub(crate) fn user(endpoints: &str, user: &str) -> Etcdctl {
-        Etcdctl::anonymous(endpoints).named(user)
+        Etcdctl::anonymous(endpoints).with_user(user)
     }
 
     /// Sets the user to log in as, given as `NAME:PASSWORD`.
-    pub(crate) fn named(mut self, user: &str) -> Etcdctl {
+    pub(crate) fn with_user(mut self, user: &str) -> Etcdctl {
         self.user = Some(user.to_owned());
         self
     }
 
     /// Runs `etcdctl` with the given whitespace-separated arguments, and waits for it to exit.
-    pub(crate) fn run(&self, line: &str) -> Answer {
+    pub(crate) fn run(&self, line: &str) -> EtcdctlOutput {
         self.run_with_input(line, "")
     }
 
     /// Runs `etcdctl` with the given arguments and `input` on standard input, and waits for it to exit.
-    pub(crate) fn run_with_input(&self, line: &str, input: &str) -> Answer {
+    pub(crate) fn run_with_input(&self, line: &str, input: &str) -> EtcdctlOutput {
         use std::io::Write as _;
         let mut child = self.spawn(line);
         // A write error is ignored, because most commands read no input and may have exited already.
@@ -103,14 +107,14 @@ impl Etcdctl {
             .take()
             .expect("piped")
             .write_all(input.as_bytes());
-        end(child)
+        collect_output(child)
     }
 
     /// Starts a long-running command, such as `etcdctl watch` or `etcdctl lock`. Dropping the result kills the process.
-    pub(crate) fn watch(&self, line: &str) -> Watching {
+    pub(crate) fn run_in_background(&self, line: &str) -> EtcdctlProcess {
         let mut child = self.spawn(line);
         let stdout = child.stdout.take().expect("piped");
-        let (lines, told) = mpsc::channel();
+        let (lines, stdout_lines) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines() {
                 if lines.send(line.unwrap() + "\n").is_err() {
@@ -118,7 +122,10 @@ impl Etcdctl {
                 }
             }
         });
-        Watching { child, told }
+        EtcdctlProcess {
+            child,
+            stdout_lines,
+        }
     }
 
     fn spawn(&self, line: &str) -> Child {
@@ -141,9 +148,9 @@ impl Etcdctl {
 }
 
 /// Waits for the process to exit and collects its output.
-fn end(child: Child) -> Answer {
+fn collect_output(child: Child) -> EtcdctlOutput {
     let output = child.wait_with_output().unwrap();
-    Answer {
+    EtcdctlOutput {
         code: output.status.code().unwrap_or(-1),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),
@@ -151,43 +158,43 @@ fn end(child: Child) -> Answer {
 }
 
 /// Background `etcdctl` process, which is killed on drop.
-pub(crate) struct Watching {
+pub(crate) struct EtcdctlProcess {
     child: Child,
-    told: mpsc::Receiver<String>,
+    stdout_lines: mpsc::Receiver<String>,
 }
 
-impl Watching {
+impl EtcdctlProcess {
     /// Asserts that the next text on standard output is exactly `expected`.
     #[track_caller]
-    pub(crate) fn tells(&mut self, expected: &str) {
-        let mut told = String::new();
-        while told.len() < expected.len() {
-            let line = self.told.recv_timeout(Duration::from_secs(20));
-            told += &line.unwrap_or_else(|_| panic!("after {told:?} nothing comes"));
+    pub(crate) fn assert_next_output(&mut self, expected: &str) {
+        let mut received = String::new();
+        while received.len() < expected.len() {
+            let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
+            received += &line.unwrap_or_else(|_| panic!("after {received:?} nothing comes"));
         }
-        assert_eq!(told, expected);
+        assert_eq!(received, expected);
     }
 
     /// Waits for the next line of standard output and returns it without trailing whitespace.
     #[track_caller]
-    pub(crate) fn line(&mut self) -> String {
-        let line = self.told.recv_timeout(Duration::from_secs(20));
+    pub(crate) fn next_line(&mut self) -> String {
+        let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
         line.expect("a line").trim_end().to_owned()
     }
 
     /// Whether an unread line of output is available. Consumes that line.
-    pub(crate) fn has_told(&mut self) -> bool {
-        self.told.try_recv().is_ok()
+    pub(crate) fn has_output(&mut self) -> bool {
+        self.stdout_lines.try_recv().is_ok()
     }
 
     /// Waits for the process to exit and returns its remaining output.
-    pub(crate) fn ends(mut self) -> Answer {
+    pub(crate) fn wait_for_exit(mut self) -> EtcdctlOutput {
         // The sender is dropped at the end of the output.
-        let stdout = self.told.iter().collect();
+        let stdout = self.stdout_lines.iter().collect();
         let mut stderr = String::new();
         let mut pipe = self.child.stderr.take().expect("piped");
         pipe.read_to_string(&mut stderr).unwrap();
-        Answer {
+        EtcdctlOutput {
             code: self.child.wait().unwrap().code().unwrap_or(-1),
             stdout,
             stderr,
@@ -195,7 +202,7 @@ impl Watching {
     }
 }
 
-impl Drop for Watching {
+impl Drop for EtcdctlProcess {
     fn drop(&mut self) {
         // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
@@ -207,32 +214,36 @@ impl Drop for Watching {
 ///
 /// The users are `root` (password `rootpw`) and `alice` (password `alicepw`), who may read `[foo, fop)`. Returns
 /// runners for root and alice, in that order.
-pub(crate) fn guard(endpoints: &str) -> (Etcdctl, Etcdctl) {
-    guard_as(&Etcdctl::anonymous(endpoints))
+pub(crate) fn set_up_auth(endpoints: &str) -> (Etcdctl, Etcdctl) {
+    set_up_auth_with(&Etcdctl::anonymous(endpoints))
 }
 
 /// Creates the standard test users, root and alice, and enables auth, using the endpoints and flags of the given
 /// runner.
-pub(crate) fn guard_as(anyone: &Etcdctl) -> (Etcdctl, Etcdctl) {
-    anyone
+pub(crate) fn set_up_auth_with(anonymous: &Etcdctl) -> (Etcdctl, Etcdctl) {
+    anonymous
         .run("user add root:rootpw")
-        .says("User root created\n");
-    anyone
+        .assert_stdout("User root created\n");
+    anonymous
         .run("user grant-role root root")
-        .says("Role root is granted to user root\n");
-    anyone.run("role add reader").says("Role reader created\n");
-    anyone
+        .assert_stdout("Role root is granted to user root\n");
+    anonymous
+        .run("role add reader")
+        .assert_stdout("Role reader created\n");
+    anonymous
         .run("role grant-permission reader read foo fop")
-        .says("Role reader updated\n");
-    anyone
+        .assert_stdout("Role reader updated\n");
+    anonymous
         .run("user add alice:alicepw")
-        .says("User alice created\n");
-    anyone
+        .assert_stdout("User alice created\n");
+    anonymous
         .run("user grant-role alice reader")
-        .says("Role reader is granted to user alice\n");
-    anyone.run("auth enable").says("Authentication Enabled\n");
+        .assert_stdout("Role reader is granted to user alice\n");
+    anonymous
+        .run("auth enable")
+        .assert_stdout("Authentication Enabled\n");
     (
-        anyone.clone().named("root:rootpw"),
-        anyone.clone().named("alice:alicepw"),
+        anonymous.clone().with_user("root:rootpw"),
+        anonymous.clone().with_user("alice:alicepw"),
     )
 }

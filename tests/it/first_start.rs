@@ -2,115 +2,116 @@
 //! have been part of the cluster and lost its data.
 
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, Member, PATIENCE, eventually};
-use crate::http::ask::ask;
+use crate::harness::{Cluster, Member, WAIT_TIMEOUT, eventually};
+use crate::http::client::http_request;
 use std::fs;
 use std::os::unix::net::UnixDatagram;
 
-const WAITS: &str = "this member has no data, and waits for 1 of";
+const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
 
-fn waits(member: &Member, times: usize) {
+fn wait_for_waiting_message(member: &Member, times: usize) {
     eventually("a member that waits", || {
-        (member.log().matches(WAITS).count() >= times).then_some(())
+        (member.log().matches(WAITING_MESSAGE).count() >= times).then_some(())
     });
 }
 
 #[test]
-fn a_member_without_data_waits_for_a_majority_and_says_so() {
+fn member_without_data_waits_for_quorum_and_reports_it() {
     let mut cluster = Cluster::prepare(3, &[]);
     let path = cluster.members[0].data_dir.with_extension("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut command = cluster.members[0].command();
     command.env("NOTIFY_SOCKET", &path);
-    cluster.members[0].start_as(command);
-    waits(&cluster.members[0], 1);
+    cluster.members[0].start_with(command);
+    wait_for_waiting_message(&cluster.members[0], 1);
     let address = cluster.members[0].address();
-    let said = format!("{WAITS} m1, m2 to say whether they know it");
+    let message = format!("{WAITING_MESSAGE} m1, m2 to say whether they know it");
     let mut bytes = [0; 200];
     let length = systemd.recv(&mut bytes).unwrap();
     let status = String::from_utf8(bytes[..length].to_vec()).unwrap();
-    assert_eq!(status.trim(), format!("STATUS={said}"));
-    let get = |path: &str| ask(&address, &format!("GET {path}"), &[], "");
+    assert_eq!(status.trim(), format!("STATUS={message}"));
+    let get = |path: &str| http_request(&address, &format!("GET {path}"), &[], "");
     assert_eq!(get("/livez").status, 200);
     let ready = get("/readyz");
-    assert_eq!((ready.status, ready.body.contains(&said)), (503, true));
-    let range = ask(&address, "POST /v3/kv/range", &[], "{}");
+    assert_eq!((ready.status, ready.body.contains(&message)), (503, true));
+    let range = http_request(&address, "POST /v3/kv/range", &[], "{}");
     assert_eq!((range.status, &range.json()["code"]), (503, &14.into()));
     let health = get("/health");
     assert_eq!(
         (health.status, &health.json()["reason"]),
-        (503, &said.clone().into())
+        (503, &message.clone().into())
     );
-    let refused = Etcdctl::anonymous(&address).run("get key");
-    assert_ne!(refused.code, 0, "{}", refused.stdout);
+    let output = Etcdctl::anonymous(&address).run("get key");
+    assert_ne!(output.code, 0, "{}", output.stdout);
     // The member keeps repeating the log line.
-    waits(&cluster.members[0], 2);
+    wait_for_waiting_message(&cluster.members[0], 2);
     assert!(cluster.members[0].terminate().success());
     assert!(!cluster.members[0].data_dir.join("member.redb").exists());
     // Two members are a quorum, so they start serving as soon as they have queried each other.
     for (member, starts) in [(0, 1), (1, 1), (2, 1)] {
         cluster.members[member].start();
         if member > 0 {
-            cluster.members[member].serves(starts);
+            cluster.members[member].wait_until_ready(starts);
         }
     }
-    cluster.members[0].serves(1);
+    cluster.members[0].wait_until_ready(1);
     Etcdctl::anonymous(&cluster.client_urls())
         .run("put key value")
-        .says("OK\n");
+        .assert_stdout("OK\n");
 }
 
 /// The peers that know the member are down when it restarts.
 #[test]
-fn a_member_that_has_lost_its_data_does_not_vote_before_others_can_say_so() {
+fn member_that_lost_its_data_waits_for_peers_and_then_exits() {
     let mut cluster = Cluster::start(3, &[]);
     let first = Etcdctl::anonymous(&cluster.members[0].address());
-    first.run("put key value").says("OK\n");
+    first.run("put key value").assert_stdout("OK\n");
     for member in &mut cluster.members {
         member.kill();
     }
     fs::remove_dir_all(&cluster.members[2].data_dir).unwrap();
     cluster.members[2].start();
-    waits(&cluster.members[2], 1);
+    wait_for_waiting_message(&cluster.members[2], 1);
     cluster.members[0].start();
-    assert_eq!(cluster.members[2].ends().code(), Some(1));
+    assert_eq!(cluster.members[2].wait_for_exit().code(), Some(1));
     let log = cluster.members[2].log();
     assert!(
         log.contains("has run before, and its data is not here"),
         "{log}"
     );
     cluster.members[1].start();
-    cluster.members[0].serves(2);
-    first.run("get key").says("key\nvalue\n");
+    cluster.members[0].wait_until_ready(2);
+    first.run("get key").assert_stdout("key\nvalue\n");
 }
 
 /// An operator can cause this state by restoring files from different backups.
 #[test]
-fn a_member_whose_files_are_of_different_moments_names_them() {
+fn journal_older_than_store_fails_startup_and_names_both_files() {
     let mut cluster = Cluster::start(1, &[]);
     let member = &mut cluster.members[0];
     let etcdctl = Etcdctl::anonymous(&member.address());
     let journal = member.data_dir.join("member.journal");
-    etcdctl.run("put early 1").says("OK\n");
+    etcdctl.run("put early 1").assert_stdout("OK\n");
     assert!(member.terminate().success());
     let counter = member.data_dir.join("member.commits");
     let early = [&journal, &counter].map(|path| fs::read(path).unwrap());
     member.start();
-    member.serves(2);
-    etcdctl.run("put late 1").says("OK\n");
+    member.wait_until_ready(2);
+    etcdctl.run("put late 1").assert_stdout("OK\n");
     assert!(member.terminate().success());
     let late = fs::read(&journal).unwrap();
     for (path, content) in [&journal, &counter].into_iter().zip(early) {
         fs::write(path, content).unwrap();
     }
     member.start();
-    assert_eq!(member.ends().code(), Some(1));
+    assert_eq!(member.wait_for_exit().code(), Some(1));
     let log = member.log();
-    let what = "member.redb: the journal, member.journal, is older than the store, member.redb:";
-    assert!(log.contains(what), "{log}");
+    let expected =
+        "member.redb: the journal, member.journal, is older than the store, member.redb:";
+    assert!(log.contains(expected), "{log}");
     fs::write(&journal, late).unwrap();
     member.start();
-    member.serves(3);
-    etcdctl.run("get late").says("late\n1\n");
+    member.wait_until_ready(3);
+    etcdctl.run("get late").assert_stdout("late\n1\n");
 }

@@ -10,25 +10,25 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Maximum time that a test waits for an expected event. The value is generous to tolerate a loaded machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-const GLANCE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Log message that a member writes when it starts serving clients.
-const READY: &str = "ready to serve client requests";
+const READY_LOG_LINE: &str = "ready to serve client requests";
 
 /// Polls a closure until it returns `Some`, and returns the value.
 ///
 /// # Panics
-/// Panics after [`PATIENCE`] with a message that includes `what`.
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+/// Panics after [`WAIT_TIMEOUT`] with a message that includes `what`.
+pub(crate) fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "still waiting for {what}");
-        std::thread::sleep(GLANCE);
+        assert!(start.elapsed() < WAIT_TIMEOUT, "still waiting for {what}");
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -51,14 +51,14 @@ pub(crate) fn free_port() -> u16 {
 
 /// Creates a temporary directory, in memory (`/dev/shm`) if possible. It is meant for tests that check only responses
 /// and would otherwise spend their time waiting for the disk.
-pub(crate) fn scratch() -> TempDir {
+pub(crate) fn scratch_dir() -> TempDir {
     let memory = Path::new("/dev/shm");
-    let made = if memory.is_dir() {
+    let directory = if memory.is_dir() {
         TempDir::new_in(memory)
     } else {
         TempDir::new()
     };
-    made.unwrap()
+    directory.unwrap()
 }
 
 /// Returns a command for the server binary, with all `ETCD*` variables removed from its environment.
@@ -73,40 +73,40 @@ pub(crate) fn gatehouse() -> Command {
     command
 }
 
-/// Runs `command` until it exits and returns its output. Panics if it is still running after `PATIENCE`.
-pub(crate) fn run_to_end(mut command: Command) -> Output {
+/// Runs `command` until it exits and returns its output. Panics if it is still running after `WAIT_TIMEOUT`.
+pub(crate) fn run_to_exit(mut command: Command) -> Output {
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let ended = Ended(&mut child).wait();
-    assert!(ended.is_some(), "the program does not end: {command:?}");
+    let status = ChildWaiter(&mut child).wait();
+    assert!(status.is_some(), "the program does not end: {command:?}");
     child.wait_with_output().unwrap()
 }
 
 /// Returns a memory figure of a process in bytes. The second argument names a field of `/proc/PID/status`, such as
 /// `VmRSS`.
-pub(crate) fn memory_bytes(process: u32, which: &str) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+pub(crate) fn memory_bytes(pid: u32, field: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status
         .lines()
-        .find_map(|line| line.strip_prefix(which)?.strip_prefix(':'));
+        .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     kilobytes.expect("Linux says so") * 1024
 }
 
-struct Ended<'a>(&'a mut Child);
+struct ChildWaiter<'a>(&'a mut Child);
 
-impl Ended<'_> {
-    /// Waits for the child to exit. After `PATIENCE`, kills the child and returns `None`.
+impl ChildWaiter<'_> {
+    /// Waits for the child to exit. After `WAIT_TIMEOUT`, kills the child and returns `None`.
     fn wait(&mut self) -> Option<ExitStatus> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < WAIT_TIMEOUT {
             if let Some(status) = self.0.try_wait().unwrap() {
                 return Some(status);
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.0.kill().unwrap();
         None
@@ -151,13 +151,13 @@ impl Member {
     }
 
     /// Returns the process id of the running member.
-    pub(crate) fn process(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.as_ref().expect("runs").id()
     }
 
     /// Returns the member's memory use in bytes: `VmRSS` for the current value, `VmHWM` for the peak since it started.
-    pub(crate) fn memory_bytes(&self, which: &str) -> u64 {
-        memory_bytes(self.process(), which)
+    pub(crate) fn memory_bytes(&self, field: &str) -> u64 {
+        memory_bytes(self.pid(), field)
     }
 
     /// Returns the member's log output from all its starts.
@@ -190,11 +190,11 @@ impl Member {
 
     /// Starts the member without waiting for it to become ready.
     pub(crate) fn start(&mut self) {
-        self.start_as(self.command());
+        self.start_with(self.command());
     }
 
     /// Starts the member with a custom command, which must use the member's ports.
-    pub(crate) fn start_as(&mut self, mut command: Command) {
+    pub(crate) fn start_with(&mut self, mut command: Command) {
         assert!(self.child.is_none(), "{} runs already", self.name);
         let log = File::options()
             .create(true)
@@ -206,7 +206,7 @@ impl Member {
     }
 
     /// Sets `--initial-cluster-state` to `state` and `--initial-cluster` to `list` for the next start.
-    pub(crate) fn belongs_to(&mut self, state: &str, list: &str) {
+    pub(crate) fn set_initial_cluster(&mut self, state: &str, list: &str) {
         self.flags
             .retain(|flag| !flag.starts_with("--initial-cluster"));
         self.flags.push(format!("--initial-cluster={list}"));
@@ -214,14 +214,14 @@ impl Member {
     }
 
     /// Waits for the member to exit on its own, and returns its exit status.
-    pub(crate) fn ends(&mut self) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         let mut child = self.child.take().expect("runs");
-        Ended(&mut child).wait().expect("it ends by itself")
+        ChildWaiter(&mut child).wait().expect("it ends by itself")
     }
 
     /// Waits until the member has logged that it is ready `starts` times. The log spans restarts, so pass 1 after the
     /// first start, 2 after the second, and so on.
-    pub(crate) fn serves(&mut self, starts: usize) {
+    pub(crate) fn wait_until_ready(&mut self, starts: usize) {
         let child = self.child.as_mut().expect("started");
         let log = self.directory.join(format!("{}.log", self.name));
         eventually("a member that serves", || {
@@ -229,7 +229,7 @@ impl Member {
             if let Some(status) = child.try_wait().unwrap() {
                 panic!("the member ended with {status}:\n{text}");
             }
-            (text.matches(READY).count() >= starts).then_some(())
+            (text.matches(READY_LOG_LINE).count() >= starts).then_some(())
         });
     }
 
@@ -249,7 +249,7 @@ impl Member {
             .status()
             .unwrap();
         assert!(sent.success());
-        Ended(&mut child)
+        ChildWaiter(&mut child)
             .wait()
             .expect("a member that was told to stop stops")
     }
@@ -283,16 +283,16 @@ impl Cluster {
             member.start();
         }
         for member in &mut cluster.members {
-            member.serves(1);
+            member.wait_until_ready(1);
         }
         cluster
     }
 
-    /// Starts one member with its data in [`scratch`], and waits until it is ready.
+    /// Starts one member with its data in [`scratch_dir`], and waits until it is ready.
     pub(crate) fn start_in_memory(flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare_in(scratch(), 1, flags);
+        let mut cluster = Cluster::prepare_in(scratch_dir(), 1, flags);
         cluster.members[0].start();
-        cluster.members[0].serves(1);
+        cluster.members[0].wait_until_ready(1);
         cluster
     }
 
@@ -302,7 +302,7 @@ impl Cluster {
     }
 
     /// Configures `size` members with `https` client and peer URLs, without starting them.
-    pub(crate) fn prepare_secured(size: usize, flags: &[&str]) -> Cluster {
+    pub(crate) fn prepare_tls(size: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::prepare(size, flags);
         for member in &mut cluster.members {
             member.scheme = "https";
@@ -314,14 +314,14 @@ impl Cluster {
     }
 
     /// Starts `size` members with `https` client and peer URLs, and waits until all are ready.
-    pub(crate) fn start_secured(size: usize, flags: &[String]) -> Cluster {
+    pub(crate) fn start_tls(size: usize, flags: &[String]) -> Cluster {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let mut cluster = Cluster::prepare_secured(size, &flags);
+        let mut cluster = Cluster::prepare_tls(size, &flags);
         for member in &mut cluster.members {
             member.start();
         }
         for member in &mut cluster.members {
-            member.serves(1);
+            member.wait_until_ready(1);
         }
         cluster
     }

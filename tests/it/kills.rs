@@ -4,8 +4,8 @@
 //! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` runs for longer and prints a summary.
 
 use crate::client::{Client, block_on};
-use crate::cluster::{agree, holds, persistent, write_until};
-use crate::etcdctl::guard;
+use crate::cluster::{assert_has_writes, assert_members_agree, retry, write_until};
+use crate::etcdctl::set_up_auth;
 use crate::harness::Cluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,12 +14,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Duration of the kill loop, unless `GATEHOUSE_KILLS_SECONDS` is set.
-const SECONDS: u64 = 5;
+const DEFAULT_SECONDS: u64 = 5;
 
 /// Time that a killed member stays down.
-const AWAY: Duration = Duration::from_millis(100);
+const DOWNTIME: Duration = Duration::from_millis(100);
 /// Time for which all members run between two kills.
-const TOGETHER: Duration = Duration::from_millis(600);
+const UPTIME: Duration = Duration::from_millis(600);
 
 /// Adds roles until `stop` is set, and returns the roles whose creation was acknowledged.
 async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) -> BTreeSet<String> {
@@ -39,20 +39,20 @@ async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) ->
 }
 
 #[test]
-fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() {
-    let seconds = std::env::var("GATEHOUSE_KILLS_SECONDS").map_or(SECONDS, |text| {
+fn acknowledged_changes_survive_repeated_kills() {
+    let seconds = std::env::var("GATEHOUSE_KILLS_SECONDS").map_or(DEFAULT_SECONDS, |text| {
         text.parse().expect("GATEHOUSE_KILLS_SECONDS is a number")
     });
     let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--snapshot-count=500"]);
-    guard(&cluster.addresses());
+    set_up_auth(&cluster.addresses());
     block_on(async {
         let member = |at: usize| Client::anonymous(&cluster.members[at].address());
         let anonymous = [0, 1, 2].map(member);
-        let token = persistent("a login", async || {
+        let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await
         });
         let token = token.await;
-        let clients = anonymous.map(|client| client.presenting("token", &token));
+        let clients = anonymous.map(|client| client.with_token("token", &token));
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(Mutex::new(BTreeMap::new()));
         let mut writers = Vec::new();
@@ -68,21 +68,21 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
 
         let (mut kills, start) = (0, Instant::now());
         while start.elapsed().as_secs() < seconds {
-            tokio::time::sleep(TOGETHER).await;
+            tokio::time::sleep(UPTIME).await;
             // Kill one member at a time in rotation, and all three in every fourth round.
-            let struck = if kills % 4 == 3 {
+            let victims = if kills % 4 == 3 {
                 0..3
             } else {
                 kills % 3..kills % 3 + 1
             };
-            struck.clone().for_each(|at| cluster.members[at].kill());
-            tokio::time::sleep(AWAY).await;
-            struck.for_each(|at| cluster.members[at].start());
+            victims.clone().for_each(|at| cluster.members[at].kill());
+            tokio::time::sleep(DOWNTIME).await;
+            victims.for_each(|at| cluster.members[at].start());
             kills += 1;
         }
         // The cluster must accept writes again; restarting is not enough.
         let before = acknowledged.lock().unwrap().len();
-        persistent("a write after the last kill", async || {
+        retry("a write after the last kill", async || {
             let more = acknowledged.lock().unwrap().len() > before;
             more.then_some(()).ok_or("none yet")
         })
@@ -104,12 +104,12 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
         );
         assert!(!added.is_empty(), "no admin got anything done");
         for client in &clients {
-            holds(client, &acknowledged).await;
+            assert_has_writes(client, &acknowledged).await;
             let listed = client.role_list(pb::AuthRoleListRequest {}).await.unwrap();
             let listed = BTreeSet::from_iter(listed.roles);
             let lost: Vec<_> = added.difference(&listed).collect();
             assert!(lost.is_empty(), "lost roles: {lost:?}");
         }
-        agree(&clients).await;
+        assert_members_agree(&clients).await;
     });
 }

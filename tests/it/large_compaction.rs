@@ -40,7 +40,7 @@ async fn bytes_in_use(client: &Client) -> i64 {
 }
 
 #[test]
-fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
+fn physical_compaction_allows_puts_and_returns_after_space_is_freed() {
     let cluster = Cluster::start_in_memory(&[]);
     let client = Client::anonymous(&cluster.members[0].address());
     block_on(async {
@@ -64,7 +64,7 @@ fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
 }
 
 #[test]
-fn a_compaction_at_the_quota_ends_when_the_space_is_free() {
+fn compaction_at_quota_returns_after_space_is_freed() {
     let quota = 10 * COMPACTED_BYTES_MAX;
     let cluster = Cluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
     let client = Client::anonymous(&cluster.members[0].address());
@@ -78,7 +78,7 @@ fn a_compaction_at_the_quota_ends_when_the_space_is_free() {
 }
 
 #[test]
-fn a_member_that_is_killed_during_a_compaction_completes_it_with_the_same_hash() {
+fn compaction_interrupted_by_kill_completes_with_same_hash() {
     let mut cluster = Cluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let hash = async |client: &Client| {
@@ -94,7 +94,7 @@ fn a_member_that_is_killed_during_a_compaction_completes_it_with_the_same_hash()
     });
     cluster.members[0].kill();
     cluster.members[0].start();
-    cluster.members[0].serves(2);
+    cluster.members[0].wait_until_ready(2);
     eventually("the end of the compaction", || {
         let client = Client::anonymous(&address);
         (block_on(bytes_in_use(&client)) < COMPACTED_BYTES_MAX).then_some(())

@@ -38,7 +38,7 @@ mod command_line;
 
 /// Tests that start members with flags, environment variables and configuration files written for etcd.
 #[cfg(not(simulated))]
-mod starts;
+mod etcd_configuration;
 
 /// Tests of users, roles, logins and permission errors through `etcdctl`.
 #[cfg(not(simulated))]
@@ -46,11 +46,11 @@ mod permissions;
 
 /// Tests of the access rule of every RPC, with every kind of caller.
 #[cfg(not(simulated))]
-mod gates;
+mod access_table;
 
 /// Tests of JWT authentication.
 #[cfg(not(simulated))]
-mod signed_tokens;
+mod jwt;
 
 /// Tests of TLS and of client certificate authentication.
 #[cfg(not(simulated))]
@@ -66,11 +66,11 @@ mod maintenance;
 
 /// Tests of common `etcdctl` operator commands on clusters that use JWTs or TLS.
 #[cfg(not(simulated))]
-mod operators;
+mod operator_commands;
 
 /// Tests of leases and watches through `etcdctl`.
 #[cfg(not(simulated))]
-mod data_plane;
+mod leases_and_watches;
 
 /// Tests of the HTTP endpoints: JSON gateway, WebSockets, health checks and metrics.
 #[cfg(not(simulated))]
@@ -82,7 +82,7 @@ mod v2;
 
 /// Tests of the Lock and Election services.
 #[cfg(not(simulated))]
-mod queues;
+mod locks_and_elections;
 
 /// Tests of the gRPC status codes and messages for bad tokens, bad passwords and malformed requests.
 #[cfg(not(simulated))]
@@ -94,11 +94,11 @@ mod hostile;
 
 /// Test that auth changes neither fail nor stall the requests of unaffected users.
 #[cfg(not(simulated))]
-mod strangers;
+mod auth_churn;
 
 /// Tests of simple token expiry.
 #[cfg(not(simulated))]
-mod lifetimes;
+mod token_expiry;
 
 /// Tests of durability and consistency on a three-member cluster.
 #[cfg(not(simulated))]
@@ -122,7 +122,7 @@ mod slow_links;
 
 /// Test of the readiness and shutdown notifications to systemd.
 #[cfg(not(simulated))]
-mod service;
+mod systemd;
 
 /// Tests of members that start with a missing or inconsistent data directory.
 #[cfg(not(simulated))]
@@ -138,7 +138,7 @@ mod streams;
 
 /// Test that stores written by earlier versions can be opened.
 #[cfg(not(simulated))]
-mod earlier_stores;
+mod legacy_stores;
 
 /// Tests of rolling upgrades and mixed-version clusters.
 #[cfg(not(simulated))]
@@ -150,11 +150,11 @@ mod backup;
 
 /// Tests of migrating data from and to etcd through snapshots.
 #[cfg(not(simulated))]
-mod moving;
+mod etcd_migration;
 
 /// Test that validates snapshots with `bbolt check`.
 #[cfg(not(simulated))]
-mod soundness;
+mod bbolt_check;
 
 /// Tests of `gatehouse mirror`, which copies keys from one cluster to another.
 #[cfg(not(simulated))]

@@ -1,55 +1,60 @@
 //! Tests of the Maintenance service: leader transfer, downgrade, defragmentation and alarms.
 
-use crate::client::{Client, block_on, refusal};
-use crate::cluster::leader;
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{Etcdctl, guard};
+use crate::client::{Client, block_on, grpc_error};
+use crate::cluster::find_leader;
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{Etcdctl, set_up_auth};
 use crate::harness::Cluster;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 use std::time::Duration;
 
 /// Returns the id of the member that `client` is connected to.
-async fn own_id(client: &Client) -> u64 {
+async fn connected_member_id(client: &Client) -> u64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
     status.header.expect("answers carry a header").member_id
 }
 
 #[test]
-fn leadership_moves_where_an_administrator_sends_it() {
+fn administrator_transfers_leadership_to_chosen_member() {
     let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    let (root, alice) = guard(&cluster.addresses());
+    let (root, alice) = set_up_auth(&cluster.addresses());
     block_on(async {
         let mut clients = Vec::new();
         for member in &cluster.members {
-            let anyone = Client::anonymous(&member.address());
-            clients.push(anyone.logged_in("root", "rootpw").await);
+            let anonymous = Client::anonymous(&member.address());
+            clients.push(anonymous.logged_in("root", "rootpw").await);
         }
-        let from = leader(&clients).await;
+        let from = find_leader(&clients).await;
         let to = (from + 1) % clients.len();
-        let (leads, follows) = (own_id(&clients[from]).await, own_id(&clients[to]).await);
-        let line = format!("move-leader {follows:x}");
-        alice.run(&line).refuses(1, "etcdserver: permission denied");
+        let (leader_id, follower_id) = (
+            connected_member_id(&clients[from]).await,
+            connected_member_id(&clients[to]).await,
+        );
+        let line = format!("move-leader {follower_id:x}");
+        alice
+            .run(&line)
+            .assert_error(1, "etcdserver: permission denied");
 
-        let ask = async |at: usize, target_id: u64| {
-            let answer = clients[at].move_leader(pb::MoveLeaderRequest { target_id });
-            refusal(answer.await).map(|(code, text)| format!("{code} {text}"))
+        let transfer = async |at: usize, target_id: u64| {
+            let response = clients[at].move_leader(pb::MoveLeaderRequest { target_id });
+            grpc_error(response.await).map(|(code, text)| format!("{code} {text}"))
         };
         assert_eq!(
-            ask(to, follows).await.as_deref(),
+            transfer(to, follower_id).await.as_deref(),
             Some("9 etcdserver: not leader")
         );
         assert_eq!(
-            ask(from, 1).await.as_deref(),
+            transfer(from, 1).await.as_deref(),
             Some("9 etcdserver: bad leader transferee")
         );
-        assert_eq!(ask(from, leads).await, None, "it leads already");
+        assert_eq!(transfer(from, leader_id).await, None, "it leads already");
 
-        root.run(&line).says(&format!(
-            "Leadership transferred from {leads:x} to {follows:x}\n"
+        root.run(&line).assert_stdout(&format!(
+            "Leadership transferred from {leader_id:x} to {follower_id:x}\n"
         ));
-        assert_eq!(leader(&clients).await, to);
-        root.run("put foo bar").says("OK\n");
+        assert_eq!(find_leader(&clients).await, to);
+        root.run("put foo bar").assert_stdout("OK\n");
         let follower = Etcdctl::user(&cluster.members[from].address(), "root:rootpw");
         let refused = follower.run(&line);
         assert!(
@@ -60,7 +65,7 @@ fn leadership_moves_where_an_administrator_sends_it() {
 }
 
 #[test]
-fn no_version_is_low_enough_for_a_downgrade() {
+fn downgrade_is_rejected_for_every_target_version() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::anonymous(&cluster.members[0].address());
     let (validate, enable, cancel) = (
@@ -78,15 +83,15 @@ fn no_version_is_low_enough_for_a_downgrade() {
             (7, "3.5", 2, "unknown method"),
         ] {
             let version = version.to_owned();
-            let answer = client.downgrade(pb::DowngradeRequest { action, version });
+            let response = client.downgrade(pb::DowngradeRequest { action, version });
             let expected = Some((code, format!("etcdserver: {text}")));
-            assert_eq!(refusal(answer.await), expected, "{action}");
+            assert_eq!(grpc_error(response.await), expected, "{action}");
         }
     });
 }
 
 #[test]
-fn one_defragmentation_gives_back_the_room_of_large_values() {
+fn one_defragmentation_reclaims_space_of_large_values() {
     // The live values fill the space of the compacted ones exactly, leave part of it free, or do not all fit.
     for bytes in [100_000, 70_000, 130_000] {
         let cluster = Cluster::start(1, &["--snapshot-count=4"]);
@@ -115,9 +120,9 @@ fn one_defragmentation_gives_back_the_room_of_large_values() {
 }
 
 #[test]
-fn a_member_that_is_killed_while_it_defragments_has_everything() {
+fn member_killed_during_defragmentation_loses_no_data() {
     let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
-    let (root, _) = guard(&cluster.addresses());
+    let (root, _) = set_up_auth(&cluster.addresses());
     let store = cluster.members[0].data_dir.join("member.redb");
     let size = || std::fs::metadata(&store).unwrap().len();
     block_on(async {
@@ -131,26 +136,28 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
             root.set(&format!("kept/{number}"), &value).await.unwrap();
         }
     });
-    root.run("del gone").says("1\n");
-    root.run("compaction 92").says("compacted revision 92\n");
+    root.run("del gone").assert_stdout("1\n");
+    root.run("compaction 92")
+        .assert_stdout("compacted revision 92\n");
     let before = size();
     // Kill the member later in each round, until the defragmentation finishes before the kill.
     let mut starts = 1;
     for pause in (0..).map(|step| Duration::from_millis(step * step * 5)) {
-        let mut defragment = root.watch("defrag");
+        let mut defragment = root.run_in_background("defrag");
         std::thread::sleep(pause);
-        let done = defragment.has_told();
+        let done = defragment.has_output();
         cluster.members[0].kill();
         // Otherwise `etcdctl` would retry on the restarted member and leave little work for the next round.
         drop(defragment);
         cluster.members[0].start();
         starts += 1;
-        cluster.members[0].serves(starts);
+        cluster.members[0].wait_until_ready(starts);
         let kept = root.run("get kept/ --prefix --keys-only").stdout;
         assert_eq!(kept.matches("kept/").count(), 30, "after {pause:?}");
-        root.run(&format!("put last {starts}")).says("OK\n");
-        let left = cluster.members[0].data_dir.join("member.redb.new");
-        assert!(!left.exists(), "it is of no use to anybody");
+        root.run(&format!("put last {starts}"))
+            .assert_stdout("OK\n");
+        let temporary_file = cluster.members[0].data_dir.join("member.redb.new");
+        assert!(!temporary_file.exists(), "it is of no use to anybody");
         if done {
             break;
         }
@@ -158,7 +165,8 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
     assert!(starts > 3, "all but the first came too late");
     let after = size();
     assert!(after < before / 2, "{before} bytes before, {after} after");
-    root.run("get last").says(&format!("last\n{starts}\n"));
+    root.run("get last")
+        .assert_stdout(&format!("last\n{starts}\n"));
 }
 
 /// Activates and deactivates a series of alarms, and returns the member ids listed in each response.
@@ -188,17 +196,23 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
             member_id,
             alarm: pb::AlarmType::Nospace.into(),
         };
-        let answer = client.alarm(request).await.unwrap();
-        listed.push(answer.alarms.iter().map(|alarm| alarm.member_id).collect());
+        let response = client.alarm(request).await.unwrap();
+        listed.push(
+            response
+                .alarms
+                .iter()
+                .map(|alarm| alarm.member_id)
+                .collect(),
+        );
         if action == Activate {
             let full = "8 etcdserver: mvcc: database space exceeded";
-            let refused = refusal(client.set("foo", "bar").await);
+            let refused = grpc_error(client.set("foo", "bar").await);
             let refused = refused.map(|(code, text)| format!("{code} {text}"));
             assert_eq!(refused.as_deref(), Some(full));
         }
     }
     client.set("foo", "bar").await.unwrap();
-    let target_id = own_id(&client).await;
+    let target_id = connected_member_id(&client).await;
     let moved = client.move_leader(pb::MoveLeaderRequest { target_id });
     let moved = moved.await.unwrap().header;
     let defragmented = client.defragment(pb::DefragmentRequest {}).await;
@@ -207,7 +221,7 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
 }
 
 #[test]
-fn an_alarm_may_be_about_anybody_and_some_answers_have_no_header() {
+fn alarms_accept_any_member_id_and_response_headers_match_etcd() {
     let cluster = Cluster::start(1, &[]);
     let ours = block_on(alarms_and_headers(&cluster.members[0].address()));
     let listed = [
@@ -224,8 +238,8 @@ fn an_alarm_may_be_about_anybody_and_some_answers_have_no_header() {
         &[],
     ];
     assert_eq!(ours, (listed.map(<[u64]>::to_vec).to_vec(), [false; 2]));
-    if Version::installed().is_some() {
-        let etcd = Etcd::start();
+    if EtcdVersion::installed().is_some() {
+        let etcd = EtcdCluster::start();
         let (mut theirs, headers) = block_on(alarms_and_headers(&etcd.address()));
         // etcd lists alarms in arbitrary order.
         theirs

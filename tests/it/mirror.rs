@@ -1,11 +1,11 @@
 //! Tests of `gatehouse mirror`, which copies keys from one cluster to another, including kills of either cluster or the
 //! mirror.
 
-use crate::backup::restore;
+use crate::backup::restore_command;
 use crate::client::{Client, block_on};
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::{Cluster, eventually, gatehouse, run_to_end};
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::harness::{Cluster, eventually, gatehouse, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -18,14 +18,14 @@ use tempfile::TempDir;
 const ROOT: &str = "--user=root:rootpw";
 
 /// Running `gatehouse mirror` process, which is killed on drop.
-struct Mirror {
+struct MirrorProcess {
     directory: TempDir,
     child: Child,
 }
 
-impl Mirror {
+impl MirrorProcess {
     /// Starts mirroring between two `host:port` addresses, without TLS.
-    fn start(from: &str, to: &str, flags: &[&str]) -> Mirror {
+    fn start(from: &str, to: &str, flags: &[&str]) -> MirrorProcess {
         let directory = TempDir::new().unwrap();
         let mut command = gatehouse();
         command.args(["mirror", "--from", &format!("http://{from}")]);
@@ -33,7 +33,7 @@ impl Mirror {
         let log = File::create(directory.path().join("log")).unwrap();
         let output = File::create(directory.path().join("output")).unwrap();
         let child = command.stdout(output).stderr(log).spawn().unwrap();
-        Mirror { directory, child }
+        MirrorProcess { directory, child }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -45,20 +45,20 @@ impl Mirror {
     }
 
     /// Waits until the mirror has compared all keys and is following new changes.
-    fn follows(&self) {
+    fn wait_until_following(&self) {
         eventually("a copy that follows", || {
             self.log().contains("following").then_some(())
         });
     }
 
-    fn ends(&mut self) -> ExitStatus {
+    fn wait_for_exit(&mut self) -> ExitStatus {
         eventually("the end of the copy", || self.child.try_wait().unwrap())
     }
 
     /// Asserts that the mirror exits with code 1, logs `reason`, and does not log the password.
     #[track_caller]
-    fn gives_up(mut self, reason: &str) {
-        let code = self.ends().code();
+    fn assert_fails_with(mut self, reason: &str) {
+        let code = self.wait_for_exit().code();
         let log = self.log();
         assert!(log.contains(reason), "{log}");
         assert_eq!(code, Some(1), "{log}");
@@ -75,12 +75,12 @@ impl Mirror {
         let id = i32::try_from(self.child.id()).unwrap().to_string();
         let mut kill = std::process::Command::new("kill");
         assert!(kill.args(["-INT", &id]).status().unwrap().success());
-        assert_eq!(self.ends().code(), Some(0), "{}", self.log());
+        assert_eq!(self.wait_for_exit().code(), Some(0), "{}", self.log());
         fs::read_to_string(self.file("output")).unwrap()
     }
 }
 
-impl Drop for Mirror {
+impl Drop for MirrorProcess {
     fn drop(&mut self) {
         // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
@@ -92,7 +92,7 @@ impl Drop for Mirror {
 }
 
 /// Returns the key, value, version and lease of every key, except the mirror's own position keys.
-async fn content(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
+async fn all_keys(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
     let all = pb::RangeRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
@@ -112,15 +112,15 @@ async fn as_root(address: &str) -> Client {
 
 /// Waits until the target has the same keys as the source, and returns their number. The last argument sets whether key
 /// versions must match too.
-fn are_equal(from: &str, to: &str, counted: bool) -> usize {
+fn wait_until_equal(from: &str, to: &str, compare_versions: bool) -> usize {
     block_on(async {
         let (from, to) = (as_root(from).await, as_root(to).await);
-        let expected = content(&from).await.unwrap();
+        let expected = all_keys(&from).await.unwrap();
         let mut found = Vec::new();
         for _ in 0..200 {
-            found = content(&to).await.unwrap();
+            found = all_keys(&to).await.unwrap();
             let mut wanted = expected.clone();
-            if !counted {
+            if !compare_versions {
                 for (wanted, found) in wanted.iter_mut().zip(&found) {
                     wanted.2 = found.2;
                 }
@@ -136,7 +136,7 @@ fn are_equal(from: &str, to: &str, counted: bool) -> usize {
 
 /// Sends puts, deletes and transactions on a small set of keys until `stop` is set, and returns the number that
 /// succeeded. Failed requests are not retried.
-async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
+async fn write_until_stopped(address: String, stop: Arc<AtomicBool>) -> u32 {
     let root = as_root(&address).await;
     let mut written = 0;
     for number in 0_u32.. {
@@ -154,7 +154,7 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
                 request: Some(pb::request_op::Request::RequestPut(put)),
             }
         };
-        let done = match number % 5 {
+        let result = match number % 5 {
             0 => {
                 let range = pb::DeleteRangeRequest {
                     key: key(7).into(),
@@ -172,7 +172,7 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
             }
             _ => root.set(&key(11), &number.to_string()).await.map(drop),
         };
-        match done {
+        match result {
             Ok(()) => written += 1,
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
@@ -181,18 +181,18 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
 }
 
 #[test]
-fn every_change_arrives_once_whoever_is_killed() {
+fn each_change_is_mirrored_exactly_once_despite_kills() {
     let flags = ["--bcrypt-cost=4"];
     let mut clusters = [Cluster::start(1, &flags), Cluster::start(1, &flags)];
     let [from, to] = [0, 1].map(|at: usize| clusters[at].addresses());
-    guard(&from);
-    guard(&to);
-    let mut mirror = Mirror::start(&from, &to, &[ROOT]);
-    mirror.follows();
+    set_up_auth(&from);
+    set_up_auth(&to);
+    let mut mirror = MirrorProcess::start(&from, &to, &[ROOT]);
+    mirror.wait_until_following();
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
         let (address, stop) = (from.clone(), Arc::clone(&stop));
-        std::thread::spawn(move || block_on(write(address, stop)))
+        std::thread::spawn(move || block_on(write_until_stopped(address, stop)))
     };
     for round in 0..9 {
         std::thread::sleep(Duration::from_millis(400));
@@ -201,25 +201,25 @@ fn every_change_arrives_once_whoever_is_killed() {
                 let member = &mut clusters[round % 3].members[0];
                 member.kill();
                 member.start();
-                member.serves(round / 3 + 2);
+                member.wait_until_ready(round / 3 + 2);
             }
             _ => {
                 mirror.kill();
-                mirror = Mirror::start(&from, &to, &[ROOT]);
+                mirror = MirrorProcess::start(&from, &to, &[ROOT]);
             }
         }
     }
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     assert!(written > 100, "{written} writes");
-    let keys = are_equal(&from, &to, true);
+    let keys = wait_until_equal(&from, &to, true);
     assert!(keys > 20, "{keys} keys");
     eventually("a copy that has everything", || {
         let position = Etcdctl::user(&to, "root:rootpw").run("get gatehouse-mirror/");
         position.stdout.contains("revision").then_some(())
     });
-    let said = mirror.stop();
-    assert!(said.starts_with("stopped; following: "), "{said}");
+    let output = mirror.stop();
+    assert!(output.starts_with("stopped; following: "), "{output}");
 }
 
 /// Puts `value` at the key `/app/NNN` for each number in `numbers`.
@@ -233,25 +233,29 @@ async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
 /// Mirrors from Debian's etcd to Gatehouse and back. In each direction, the source compacts changes that the stopped
 /// mirror has not seen.
 #[test]
-fn a_copy_that_was_away_for_too_long_compares_everything() {
-    if Version::installed().is_none() {
+fn mirror_resyncs_all_keys_after_source_compacts_past_its_position() {
+    if EtcdVersion::installed().is_none() {
         return;
     }
-    let (etcd, new) = (Etcd::start(), Cluster::start(1, &["--bcrypt-cost=4"]));
+    let (etcd, new) = (
+        EtcdCluster::start(),
+        Cluster::start(1, &["--bcrypt-cost=4"]),
+    );
     let (etcd, new) = (etcd.address(), new.addresses());
-    guard(&etcd);
-    guard(&new);
+    set_up_auth(&etcd);
+    set_up_auth(&new);
     for (from, to) in [(&etcd, &new), (&new, &etcd)] {
         let flags = [ROOT, "--prefix=/app/", "--overwrite"];
         if to == &etcd {
-            let careful = Mirror::start(from, to, &flags[..2]);
-            careful.gives_up("there are such keys already; --overwrite makes them equal");
+            let without_overwrite = MirrorProcess::start(from, to, &flags[..2]);
+            without_overwrite
+                .assert_fails_with("there are such keys already; --overwrite makes them equal");
         }
         let root = block_on(as_root(from));
         block_on(fill(&root, 0..300, "1"));
-        let mirror = Mirror::start(from, to, &flags);
-        mirror.follows();
-        assert_eq!(are_equal(from, to, false), 300);
+        let mirror = MirrorProcess::start(from, to, &flags);
+        mirror.wait_until_following();
+        assert_eq!(wait_until_equal(from, to, false), 300);
         mirror.kill();
         block_on(async {
             fill(&root, 200..400, "2").await;
@@ -268,8 +272,8 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
             };
             root.compact(compaction).await.unwrap();
         });
-        let _mirror = Mirror::start(from, to, &flags);
-        assert_eq!(are_equal(from, to, false), 300);
+        let _mirror = MirrorProcess::start(from, to, &flags);
+        assert_eq!(wait_until_equal(from, to, false), 300);
         // This deletes more keys than fit in one transaction on the target.
         let everything = pb::DeleteRangeRequest {
             key: "/app/".into(),
@@ -277,7 +281,7 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
             ..Default::default()
         };
         block_on(root.delete_range(everything)).unwrap();
-        assert_eq!(are_equal(from, to, false), 0);
+        assert_eq!(wait_until_equal(from, to, false), 0);
         block_on(fill(&root, 0..5, "4"));
     }
 }
@@ -285,11 +289,11 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
 /// A key with a lease in the source also has that lease in the target. If the lease is revoked only in the target, the
 /// mirror restores the key.
 #[test]
-fn leases_are_kept_for_as_long_as_their_keys_are_there() {
+fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
     let [from, to] = clusters.each_ref().map(Cluster::addresses);
-    guard(&from);
-    guard(&to);
+    set_up_auth(&from);
+    set_up_auth(&to);
     let (source, target) = (block_on(as_root(&from)), block_on(as_root(&to)));
     let id = 77;
     let key = pb::PutRequest {
@@ -303,26 +307,26 @@ fn leases_are_kept_for_as_long_as_their_keys_are_there() {
         source.lease_grant(lease).await.unwrap();
         source.put(key).await.unwrap();
     });
-    let mirror = Mirror::start(&from, &to, &[ROOT]);
-    let is_there = |renews: bool, wanted: bool| {
+    let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
+    let wait_for_key = |renew_source: bool, should_exist: bool| {
         eventually("the key as it should be", || {
             block_on(async {
-                if renews {
+                if renew_source {
                     source.lease_keep_alive(id).await.unwrap();
                 }
-                let there = target.get("leader").await.unwrap().is_some();
-                (there == wanted).then_some(())
+                let exists = target.get("leader").await.unwrap().is_some();
+                (exists == should_exist).then_some(())
             })
         });
     };
-    is_there(true, true);
+    wait_for_key(true, true);
     let revoked = pb::LeaseRevokeRequest { id };
     block_on(target.lease_revoke(revoked)).unwrap();
-    is_there(true, true);
+    wait_for_key(true, true);
     // Keep checking for longer than the lease's TTL.
     for _ in 0..10 {
         std::thread::sleep(Duration::from_millis(500));
-        is_there(true, true);
+        wait_for_key(true, true);
     }
     // After the mirror stops, the lease holder can renew the same lease on the target.
     mirror.kill();
@@ -331,52 +335,53 @@ fn leases_are_kept_for_as_long_as_their_keys_are_there() {
         let renewed = block_on(target.lease_keep_alive(id)).unwrap();
         assert_eq!(renewed.ttl, 3);
     }
-    is_there(false, true);
-    is_there(false, false);
+    wait_for_key(false, true);
+    wait_for_key(false, false);
 }
 
 #[test]
-fn what_will_not_get_better_ends_a_copy() {
+fn mirror_exits_on_permanent_errors() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
     let [from, to] = clusters.each_ref().map(Cluster::addresses);
-    guard(&from);
-    let (root, _) = guard(&to);
-    let copy = |to: &str, flags: &[&str]| Mirror::start(&from, to, flags);
-    copy(&from, &[ROOT]).gives_up("--from and --to lead to the same cluster");
+    set_up_auth(&from);
+    let (root, _) = set_up_auth(&to);
+    let copy = |to: &str, flags: &[&str]| MirrorProcess::start(&from, to, flags);
+    copy(&from, &[ROOT]).assert_fails_with("--from and --to lead to the same cluster");
     let left = block_on(async { as_root(&from).await.get("gatehouse-mirror/").await });
     assert_eq!(
         left.unwrap(),
         None,
         "a copy that cannot begin leaves nothing"
     );
-    copy(&to, &[]).gives_up("etcdserver: user name is empty");
-    copy(&to, &["--user=alice:alicepw", "--prefix=foo"]).gives_up("etcdserver: permission denied");
+    copy(&to, &[]).assert_fails_with("etcdserver: user name is empty");
+    copy(&to, &["--user=alice:alicepw", "--prefix=foo"])
+        .assert_fails_with("etcdserver: permission denied");
     let mirror = copy(&to, &[ROOT]);
-    mirror.follows();
+    mirror.wait_until_following();
     root.run_with_input("user passwd root --interactive=false", "new\n")
-        .says("Password updated\n");
+        .assert_stdout("Password updated\n");
     block_on(async { as_root(&from).await.set("foo", "1").await }).unwrap();
-    mirror.gives_up("authentication failed, invalid user ID or password");
+    mirror.assert_fails_with("authentication failed, invalid user ID or password");
     // The position key holds a value that this mirror did not write.
-    root.named("root:new")
+    root.with_user("root:new")
         .run("put gatehouse-mirror/ mine")
-        .says("OK\n");
+        .assert_stdout("OK\n");
     copy(&to, &["--from-user=root:rootpw", "--to-user=root:new"])
-        .gives_up("the key gatehouse-mirror/ is not the position of this copy");
+        .assert_fails_with("the key gatehouse-mirror/ is not the position of this copy");
 }
 
 /// After a mirror has run in the opposite direction, resuming the original one must not overwrite newer writes with
 /// older data.
 #[test]
-fn a_copy_that_was_reversed_does_not_go_on() {
+fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &[]));
     let [one, other] = clusters.each_ref().map(Cluster::addresses);
     let set = |address: &str, value: &str| {
         block_on(async { Client::anonymous(address).set("price", value).await }).unwrap();
     };
     let copy = |from: &str, to: &str, flags: &[&str]| {
-        let mirror = Mirror::start(from, to, flags);
-        mirror.follows();
+        let mirror = MirrorProcess::start(from, to, flags);
+        mirror.wait_until_following();
         mirror.stop();
     };
     set(&one, "1");
@@ -385,7 +390,8 @@ fn a_copy_that_was_reversed_does_not_go_on() {
     set(&other, "2");
     copy(&other, &one, &["--overwrite"]);
     set(&other, "3");
-    Mirror::start(&one, &other, &[]).gives_up("its keys have been copied to --from since");
+    MirrorProcess::start(&one, &other, &[])
+        .assert_fails_with("its keys have been copied to --from since");
     let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);
@@ -397,7 +403,7 @@ fn a_copy_that_was_reversed_does_not_go_on() {
 /// A source that is restored in place continues from the backup's revision, so it can reach the mirror's position with
 /// different changes.
 #[test]
-fn a_source_that_was_restored_is_noticed_when_it_has_grown() {
+fn mirror_detects_restored_source_whose_revision_has_caught_up() {
     let mut from = Cluster::start(1, &[]);
     let to = Cluster::start(1, &[]);
     let [source, target] = [&from, &to].map(Cluster::addresses);
@@ -408,24 +414,25 @@ fn a_source_that_was_restored_is_noticed_when_it_has_grown() {
     set("kept");
     let save = format!("snapshot save {}", backup.display());
     assert_eq!(Etcdctl::anonymous(&source).run(&save).code, 0);
-    let mirror = Mirror::start(&source, &target, &[]);
-    mirror.follows();
+    let mirror = MirrorProcess::start(&source, &target, &[]);
+    mirror.wait_until_following();
     set("lost");
     eventually("the change", || {
         block_on(async { Client::anonymous(&target).get("lost").await }).unwrap()
     });
     mirror.stop();
-    let again = Mirror::start(&source, &target, &[]);
-    again.follows();
+    let again = MirrorProcess::start(&source, &target, &[]);
+    again.wait_until_following();
     again.stop();
     let member = &mut from.members[0];
     assert!(member.terminate().success());
     fs::remove_dir_all(&member.data_dir).unwrap();
-    let made = run_to_end(restore(member, &backup));
-    assert!(made.status.success(), "{made:?}");
+    let restored = run_to_exit(restore_command(member, &backup));
+    assert!(restored.status.success(), "{restored:?}");
     member.start();
-    member.serves(2);
+    member.wait_until_ready(2);
     set("new");
     set("newer");
-    Mirror::start(&source, &target, &[]).gives_up("or of an earlier state of this one");
+    MirrorProcess::start(&source, &target, &[])
+        .assert_fails_with("or of an earlier state of this one");
 }

@@ -1,8 +1,8 @@
 //! Tests of the gRPC status codes and messages that only a raw client can see: for bad tokens, bad passwords and
 //! malformed requests.
 
-use crate::client::{Client, block_on, refusal};
-use crate::etcdctl::guard;
+use crate::client::{Client, block_on, grpc_error};
+use crate::etcdctl::set_up_auth;
 use crate::harness::Cluster;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const INVALID_TOKEN: (i32, &str) = (16, "etcdserver: invalid auth token");
 const USER_EMPTY: (i32, &str) = (3, "etcdserver: user name is empty");
 const DENIED: (i32, &str) = (7, "etcdserver: permission denied");
-const WRONG: (i32, &str) = (
+const WRONG_PASSWORD: (i32, &str) = (
     3,
     "etcdserver: authentication failed, invalid user ID or password",
 );
@@ -19,24 +19,24 @@ const NO_PASSWORD_USER: (i32, &str) = (
     2,
     "auth: authentication failed, password was given for no password user",
 );
-const TOO_LONG: (i32, &str) = (2, "bcrypt: password length exceeds 72 bytes");
+const PASSWORD_TOO_LONG: (i32, &str) = (2, "bcrypt: password length exceeds 72 bytes");
 
 #[track_caller]
-fn refused<T>(answer: Result<T, tonic::Status>, (code, text): (i32, &str)) {
-    assert_eq!(refusal(answer), Some((code, text.to_owned())));
+fn assert_rejected<T>(response: Result<T, tonic::Status>, (code, text): (i32, &str)) {
+    assert_eq!(grpc_error(response), Some((code, text.to_owned())));
 }
 
 /// Starts one member with auth enabled, and returns it with an anonymous client.
-fn guarded() -> (Cluster, Client) {
+fn start_with_auth() -> (Cluster, Client) {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
-    guard(&cluster.addresses());
+    set_up_auth(&cluster.addresses());
     let client = Client::anonymous(&cluster.members[0].address());
     (cluster, client)
 }
 
 #[test]
-fn a_token_is_taken_from_where_etcds_clients_put_it() {
-    let (_cluster, client) = guarded();
+fn token_is_read_from_token_or_authorization_metadata() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let token = client.login("alice", "alicepw").await.unwrap();
         for (key, value) in [
@@ -46,14 +46,14 @@ fn a_token_is_taken_from_where_etcds_clients_put_it() {
             ("authorization", format!("Bearer {token}")),
         ] {
             assert_eq!(
-                client.presenting(key, &value).get("foo").await.unwrap(),
+                client.with_token(key, &value).get("foo").await.unwrap(),
                 None,
                 "{key}"
             );
         }
-        refused(
+        assert_rejected(
             client
-                .presenting("token", &format!("bearer {token}"))
+                .with_token("token", &format!("bearer {token}"))
                 .get("foo")
                 .await,
             INVALID_TOKEN,
@@ -62,8 +62,8 @@ fn a_token_is_taken_from_where_etcds_clients_put_it() {
 }
 
 #[test]
-fn what_is_no_token_is_refused_at_once_while_auth_is_on() {
-    let (_cluster, client) = guarded();
+fn invalid_token_is_rejected_immediately_when_auth_is_enabled() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let token = client.login("alice", "alicepw").await.unwrap();
         let (prefix, index) = token.split_once('.').unwrap();
@@ -78,10 +78,10 @@ fn what_is_no_token_is_refused_at_once_while_auth_is_on() {
             format!("{prefix}.{next}"),
             format!("{prefix}.{}", u64::MAX),
         ] {
-            let bearer = client.presenting("token", &bad);
-            refused(bearer.get("foo").await, INVALID_TOKEN);
-            refused(bearer.set("foo", "bar").await, INVALID_TOKEN);
-            refused(bearer.status(pb::StatusRequest {}).await, INVALID_TOKEN);
+            let bearer = client.with_token("token", &bad);
+            assert_rejected(bearer.get("foo").await, INVALID_TOKEN);
+            assert_rejected(bearer.set("foo", "bar").await, INVALID_TOKEN);
+            assert_rejected(bearer.status(pb::StatusRequest {}).await, INVALID_TOKEN);
             // A client that needs a new token must still be able to read the auth revision and to log in.
             assert!(
                 bearer
@@ -100,25 +100,25 @@ fn what_is_no_token_is_refused_at_once_while_auth_is_on() {
 }
 
 #[test]
-fn a_token_means_nothing_while_auth_is_off() {
+fn token_is_ignored_when_auth_is_disabled() {
     let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
     let client = Client::anonymous(&cluster.members[0].address());
     block_on(async {
         for token in ["garbage", "aaaaaaaaaaaaaaaa.1", "aaaaaaaaaaaaaaaa.99999999"] {
             client
-                .presenting("token", token)
+                .with_token("token", token)
                 .set("foo", "bar")
                 .await
                 .unwrap();
         }
         let not_enabled = (9, "etcdserver: authentication is not enabled");
-        refused(client.login("root", "rootpw").await, not_enabled);
+        assert_rejected(client.login("root", "rootpw").await, not_enabled);
     });
 }
 
 #[test]
-fn a_password_change_ends_tokens_and_old_passwords() {
-    let (_cluster, client) = guarded();
+fn password_change_invalidates_tokens_and_old_password() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
         let alice = client.logged_in("alice", "alicepw").await;
@@ -129,15 +129,15 @@ fn a_password_change_ends_tokens_and_old_passwords() {
             ..Default::default()
         };
         root.user_change_password(change).await.unwrap();
-        refused(alice.get("foo").await, INVALID_TOKEN);
-        refused(client.login("alice", "alicepw").await, WRONG);
+        assert_rejected(alice.get("foo").await, INVALID_TOKEN);
+        assert_rejected(client.login("alice", "alicepw").await, WRONG_PASSWORD);
         client.login("alice", "newpw").await.unwrap();
     });
 }
 
 #[test]
-fn a_client_may_send_a_hash_in_place_of_a_password() {
-    let (_cluster, client) = guarded();
+fn password_change_accepts_hash_instead_of_password() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
         let change = |password: &str, hashed_password: &str| pb::AuthUserChangePasswordRequest {
@@ -152,20 +152,20 @@ fn a_client_may_send_a_hash_in_place_of_a_password() {
         root.user_change_password(change("typed", &hash))
             .await
             .unwrap();
-        refused(client.login("alice", "sent").await, WRONG);
+        assert_rejected(client.login("alice", "sent").await, WRONG_PASSWORD);
         client.login("alice", "typed").await.unwrap();
-        refused(
+        assert_rejected(
             root.user_change_password(change("", "no base64!")).await,
             NO_PASSWORD_USER,
         );
-        refused(
+        assert_rejected(
             client.user_change_password(change("", "no base64!")).await,
             USER_EMPTY,
         );
         client.login("alice", "typed").await.unwrap();
         root.user_change_password(change("", "")).await.unwrap();
         for password in ["typed", ""] {
-            refused(client.login("alice", password).await, WRONG);
+            assert_rejected(client.login("alice", password).await, WRONG_PASSWORD);
         }
     });
 }
@@ -176,8 +176,8 @@ fn base64_of_bcrypt(password: &str) -> String {
 }
 
 #[test]
-fn users_without_password_cannot_log_in() {
-    let (_cluster, client) = guarded();
+fn passwordless_user_cannot_log_in_and_long_passwords_are_rejected() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
         let add = |name: &str, password: &str, no_password| pb::AuthUserAddRequest {
@@ -187,48 +187,48 @@ fn users_without_password_cannot_log_in() {
             hashed_password: base64_of_bcrypt("ignored"),
         };
         root.user_add(add("robot", "ignored", true)).await.unwrap();
-        refused(client.login("robot", "ignored").await, NO_PASSWORD_USER);
+        assert_rejected(client.login("robot", "ignored").await, NO_PASSWORD_USER);
         root.user_add(add("blank", "", false)).await.unwrap();
         client.login("blank", "").await.unwrap();
-        refused(client.login("blank", "ignored").await, WRONG);
-        refused(
+        assert_rejected(client.login("blank", "ignored").await, WRONG_PASSWORD);
+        assert_rejected(
             root.user_add(add("long", &"x".repeat(73), false)).await,
-            TOO_LONG,
+            PASSWORD_TOO_LONG,
         );
         // The password is hashed before the caller is checked, so the length error comes first.
-        refused(
+        assert_rejected(
             client.user_add(add("long", &"x".repeat(73), false)).await,
-            TOO_LONG,
+            PASSWORD_TOO_LONG,
         );
-        refused(client.user_add(add("other", "x", false)).await, USER_EMPTY);
-        refused(
+        assert_rejected(client.user_add(add("other", "x", false)).await, USER_EMPTY);
+        assert_rejected(
             client.login("robot", &"x".repeat(73)).await,
             NO_PASSWORD_USER,
         );
-        refused(client.login("alice", &"x".repeat(73)).await, WRONG);
+        assert_rejected(client.login("alice", &"x".repeat(73)).await, WRONG_PASSWORD);
     });
 }
 
 #[test]
-fn maintenance_asks_for_a_name_or_an_administrator() {
-    let (_cluster, client) = guarded();
+fn status_requires_a_user_and_hash_kv_requires_an_administrator() {
+    let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
         let alice = client.logged_in("alice", "alicepw").await;
-        refused(client.status(pb::StatusRequest {}).await, USER_EMPTY);
+        assert_rejected(client.status(pb::StatusRequest {}).await, USER_EMPTY);
         let status = alice.status(pb::StatusRequest {}).await.unwrap();
         let header = status.header.unwrap();
         assert_eq!(status.leader, header.member_id);
         assert!(status.db_size > 0);
         assert!(status.raft_applied_index > 0);
         assert_eq!(status.errors, [""; 0]);
-        let told = (status.storage_version.as_str(), status.db_size_quota);
-        assert_eq!(told, ("3.6.0", 2 << 30));
-        refused(
+        let reported = (status.storage_version.as_str(), status.db_size_quota);
+        assert_eq!(reported, ("3.6.0", 2 << 30));
+        assert_rejected(
             client.hash_kv(pb::HashKvRequest::default()).await,
             USER_EMPTY,
         );
-        refused(alice.hash_kv(pb::HashKvRequest::default()).await, DENIED);
+        assert_rejected(alice.hash_kv(pb::HashKvRequest::default()).await, DENIED);
         // Members report token usage in the background, which changes the auth hash. Reports are far enough apart that
         // at least one of the three rounds sees none.
         let mut auth_hashes = vec![];
@@ -240,10 +240,10 @@ fn maintenance_asks_for_a_name_or_an_administrator() {
             assert_eq!(after.hash_revision, before.hash_revision + 1);
             auth_hashes.push((before.auth_hash, after.auth_hash));
         }
-        let untouched = |(before, after): &(u64, u64)| before == after;
-        assert!(auth_hashes.iter().any(untouched), "{auth_hashes:?}");
+        let unchanged = |(before, after): &(u64, u64)| before == after;
+        assert!(auth_hashes.iter().any(unchanged), "{auth_hashes:?}");
         let future = pb::HashKvRequest { revision: 1_000 };
-        refused(
+        assert_rejected(
             root.hash_kv(future).await,
             (
                 11,
@@ -254,15 +254,15 @@ fn maintenance_asks_for_a_name_or_an_administrator() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused() {
+fn invalid_requests_are_rejected_with_etcd_errors() {
     let cluster = Cluster::start(1, &["--max-txn-ops=2", "--max-request-bytes=2048"]);
     let client = Client::anonymous(&cluster.members[0].address());
     block_on(async {
-        refused(
+        assert_rejected(
             client.set("", "v").await,
             (3, "etcdserver: key is not provided"),
         );
-        refused(client.get("").await, (3, "etcdserver: key is not provided"));
+        assert_rejected(client.get("").await, (3, "etcdserver: key is not provided"));
         let op = |key: &'static str| pb::RequestOp {
             request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
                 key: key.into(),
@@ -273,15 +273,15 @@ fn requests_that_make_no_sense_are_refused() {
             success,
             ..Default::default()
         };
-        refused(
+        assert_rejected(
             client.txn(txn(vec![op("a"), op("b"), op("c")])).await,
             (3, "etcdserver: too many operations in txn request"),
         );
-        refused(
+        assert_rejected(
             client.txn(txn(vec![op("a"), op("a")])).await,
             (3, "etcdserver: duplicate key given in txn request"),
         );
-        refused(
+        assert_rejected(
             client.set("k", &"v".repeat(4096)).await,
             (3, "etcdserver: request is too large"),
         );
@@ -290,7 +290,7 @@ fn requests_that_make_no_sense_are_refused() {
             lease: 7,
             ..Default::default()
         };
-        refused(
+        assert_rejected(
             client.put(lease).await,
             (5, "etcdserver: requested lease not found"),
         );
@@ -299,25 +299,25 @@ fn requests_that_make_no_sense_are_refused() {
             ignore_value: true,
             ..Default::default()
         };
-        refused(client.put(keep).await, (3, "etcdserver: key not found"));
+        assert_rejected(client.put(keep).await, (3, "etcdserver: key not found"));
         let future = pb::RangeRequest {
             key: "k".into(),
             revision: 99,
             ..Default::default()
         };
-        refused(
+        assert_rejected(
             client.range(future).await,
             (
                 11,
                 "etcdserver: mvcc: required revision is a future revision",
             ),
         );
-        let nothing = pb::AuthRoleGrantPermissionRequest {
+        let no_permission = pb::AuthRoleGrantPermissionRequest {
             name: "r".to_owned(),
             perm: None,
         };
-        refused(
-            client.role_grant_permission(nothing).await,
+        assert_rejected(
+            client.role_grant_permission(no_permission).await,
             (3, "etcdserver: permission not given"),
         );
         assert_eq!(client.get("k").await.unwrap(), None);
@@ -328,16 +328,16 @@ fn requests_that_make_no_sense_are_refused() {
 
 /// Clients that share a connection cancel calls routinely, and cancel many at once when their deadlines expire.
 #[test]
-fn a_hundred_calls_given_up_at_once_end_no_other() {
+fn cancelling_many_calls_does_not_fail_others_on_same_connection() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::anonymous(&cluster.members[0].address());
     block_on(async {
         for round in 0..50 {
             let value = round.to_string();
-            let given_up = (0..100).map(|_| client.get("foo"));
-            let given_up = futures_util::future::join_all(given_up);
-            let no_time = tokio::time::timeout(Duration::from_millis(1), given_up);
-            let (_, written) = tokio::join!(no_time, client.set("foo", &value));
+            let cancelled = (0..100).map(|_| client.get("foo"));
+            let cancelled = futures_util::future::join_all(cancelled);
+            let timed_out = tokio::time::timeout(Duration::from_millis(1), cancelled);
+            let (_, written) = tokio::join!(timed_out, client.set("foo", &value));
             written.unwrap();
         }
     });

@@ -1,7 +1,7 @@
 //! Tests that no password or token is written to logs or to disk.
 
 use crate::client::{Client, block_on};
-use crate::etcdctl::guard;
+use crate::etcdctl::set_up_auth;
 use crate::harness::Cluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
@@ -31,16 +31,16 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();
     let alice_token = client.login("alice", "alicepw").await.unwrap();
-    let root = client.presenting("token", &root_token);
+    let root = client.with_token("token", &root_token);
     let bearer = format!("Bearer {alice_token}");
     client
-        .presenting("authorization", &bearer)
+        .with_token("authorization", &bearer)
         .get("foo")
         .await
         .unwrap();
     let broken = format!("{alice_token}.broken");
     client
-        .presenting("token", &broken)
+        .with_token("token", &broken)
         .get("foo")
         .await
         .unwrap_err();
@@ -72,9 +72,9 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
 }
 
 #[test]
-fn passwords_and_tokens_reach_neither_logs_nor_disk() {
+fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
     let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--log-level=trace"]);
-    guard(&cluster.addresses());
+    set_up_auth(&cluster.addresses());
     let mut secrets: Vec<String> = [
         "rootpw",
         "alicepw",

@@ -1,7 +1,7 @@
 //! Tests of members that exceed the quota or fill the disk, and recover once space is available.
 
-use crate::client::{Client, block_on, refusal};
-use crate::etcdctl::{Etcdctl, guard};
+use crate::client::{Client, block_on, grpc_error};
+use crate::etcdctl::{Etcdctl, set_up_auth};
 use crate::harness::{Cluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
@@ -10,9 +10,9 @@ use std::process::{Command, Stdio};
 const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 
 #[test]
-fn beyond_the_quota_nothing_is_written_until_compaction_has_made_room_and_the_alarm_is_off() {
+fn writes_beyond_quota_fail_until_compaction_and_alarm_disarm() {
     let cluster = Cluster::start(3, &["--bcrypt-cost=4", "--quota-backend-bytes=200000"]);
-    let (root, alice) = guard(&cluster.addresses());
+    let (root, alice) = set_up_auth(&cluster.addresses());
     let status = block_on(async {
         let root = Client::anonymous(&cluster.members[0].address());
         let root = root.logged_in("root", "rootpw").await;
@@ -21,7 +21,7 @@ fn beyond_the_quota_nothing_is_written_until_compaction_has_made_room_and_the_al
         let refused = loop {
             match root.set("foo", &value).await {
                 Ok(_) => written += 1,
-                Err(status) => break refusal::<()>(Err(status)),
+                Err(status) => break grpc_error::<()>(Err(status)),
             }
         };
         assert_eq!(refused, Some((8, NO_SPACE.to_owned())));
@@ -43,37 +43,37 @@ fn beyond_the_quota_nothing_is_written_until_compaction_has_made_room_and_the_al
 
     let revision = status.header.unwrap().revision;
     root.run(&format!("compact {revision}"))
-        .says(&format!("compacted revision {revision}\n"));
+        .assert_stdout(&format!("compacted revision {revision}\n"));
     let listed = root.run("alarm list").stdout;
     assert!(listed.ends_with(" alarm:NOSPACE \n"), "{listed}");
-    root.run("alarm disarm").says(&listed);
-    root.run("alarm list").says("");
-    root.run("put bar 1").says("OK\n");
-    root.run("del foo").says("1\n");
+    root.run("alarm disarm").assert_stdout(&listed);
+    root.run("alarm list").assert_stdout("");
+    root.run("put bar 1").assert_stdout("OK\n");
+    root.run("del foo").assert_stdout("1\n");
 }
 
 /// A file size limit (`ulimit -f`) simulates the full disk.
 #[test]
-fn a_member_whose_disk_is_full_ends_with_the_reason_and_has_everything_when_there_is_room() {
+fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
     let mut cluster = Cluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
-    let served = member.command();
+    let command = member.command();
     let log = member.data_dir.with_extension("full.log");
     let mut shell = Command::new("sh");
     // The limit is in blocks of 512 bytes.
     let line = r#"ulimit -f 12000; exec "$0" "$@""#;
-    let mut full = shell
+    let mut limited = shell
         .args(["-c", line])
-        .arg(served.get_program())
-        .args(served.get_args())
+        .arg(command.get_program())
+        .args(command.get_args())
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(fs::File::create(&log).unwrap())
         .spawn()
         .unwrap();
-    let said = || fs::read_to_string(&log).unwrap();
+    let read_log = || fs::read_to_string(&log).unwrap();
     eventually("a member that serves", || {
-        said().contains("ready to serve").then_some(())
+        read_log().contains("ready to serve").then_some(())
     });
     let address = member.address();
     let acknowledged = block_on(async {
@@ -90,12 +90,12 @@ fn a_member_whose_disk_is_full_ends_with_the_reason_and_has_everything_when_ther
         acknowledged
     });
     assert!(acknowledged > 5, "{acknowledged}");
-    let ended = eventually("the member's end", || full.try_wait().unwrap());
-    assert_eq!(ended.code(), Some(1), "{}", said());
-    assert!(said().contains("File too large"), "{}", said());
+    let status = eventually("the member's end", || limited.try_wait().unwrap());
+    assert_eq!(status.code(), Some(1), "{}", read_log());
+    assert!(read_log().contains("File too large"), "{}", read_log());
 
     member.start();
-    member.serves(1);
+    member.wait_until_ready(1);
     let found = Etcdctl::anonymous(&address).run("get k --prefix --keys-only");
     let found = found.stdout.lines().filter(|line| !line.is_empty()).count();
     assert!(found >= acknowledged, "{found} of {acknowledged}");

@@ -1,11 +1,11 @@
 //! Tests that a restarting or joining member never serves a state older than one that it or its cluster has already
 //! served.
 
-use crate::client::{Client, block_on, refusal};
-use crate::cluster::persistent;
+use crate::client::{Client, block_on, grpc_error};
+use crate::cluster::retry;
 use crate::etcdctl::Etcdctl;
 use crate::harness::{Cluster, eventually, free_port, gatehouse};
-use crate::http::ask::ask;
+use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use std::net::TcpStream;
@@ -35,16 +35,22 @@ fn local_read() -> pb::RangeRequest {
 fn cluster_with_secret() -> Cluster {
     let cluster = Cluster::start(3, &FLAGS);
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
-    etcdctl.run("put k secret").has("OK");
-    etcdctl.run("user add root:rootpw").has("created");
-    etcdctl.run("user grant-role root root").has("granted");
-    etcdctl.run("auth enable").has("Authentication Enabled");
+    etcdctl.run("put k secret").assert_contains("OK");
+    etcdctl
+        .run("user add root:rootpw")
+        .assert_contains("created");
+    etcdctl
+        .run("user grant-role root root")
+        .assert_contains("granted");
+    etcdctl
+        .run("auth enable")
+        .assert_contains("Authentication Enabled");
     cluster
 }
 
 fn wait_until_live(address: &str) {
     eventually("a listener", || TcpStream::connect(address).ok());
-    assert_eq!(ask(address, "GET /livez", &[], "").status, 200);
+    assert_eq!(http_request(address, "GET /livez", &[], "").status, 200);
 }
 
 async fn grpc_health(address: &str) -> ServingStatus {
@@ -77,7 +83,11 @@ fn assert_holds_calls(address: &str) {
     thread::scope(|scope| {
         for (request, body, status) in requests {
             scope.spawn(move || {
-                assert_eq!(ask(address, request, &[], body).status, status, "{request}")
+                assert_eq!(
+                    http_request(address, request, &[], body).status,
+                    status,
+                    "{request}"
+                )
             });
         }
         block_on(async {
@@ -97,11 +107,11 @@ fn assert_holds_calls(address: &str) {
                 client.watch(watch),
             );
             let errors = [
-                refusal(range),
-                refusal(snapshot),
-                refusal(status),
-                refusal(members),
-                refusal(watch),
+                grpc_error(range),
+                grpc_error(snapshot),
+                grpc_error(status),
+                grpc_error(members),
+                grpc_error(watch),
             ];
             assert_eq!(
                 errors.map(|error| error.map(|(code, _)| code)),
@@ -112,7 +122,7 @@ fn assert_holds_calls(address: &str) {
 }
 
 async fn assert_denies_anonymous_read(address: &str) {
-    let denied = refusal(Client::anonymous(address).range(local_read()).await);
+    let denied = grpc_error(Client::anonymous(address).range(local_read()).await);
     assert_eq!(
         denied,
         Some((3, "etcdserver: user name is empty".to_owned()))
@@ -120,7 +130,7 @@ async fn assert_denies_anonymous_read(address: &str) {
 }
 
 #[test]
-fn member_that_restarts_alone_after_a_crash_holds_calls_until_it_has_a_quorum() {
+fn member_restarted_after_crash_blocks_calls_until_it_has_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members.iter_mut().for_each(|member| member.kill());
     let address = cluster.members[0].address();
@@ -128,7 +138,7 @@ fn member_that_restarts_alone_after_a_crash_holds_calls_until_it_has_a_quorum() 
     assert_holds_calls(&address);
     cluster.members[1].start();
     block_on(async {
-        persistent("a member that serves", async || {
+        retry("a member that serves", async || {
             match grpc_health(&address).await {
                 ServingStatus::Serving => Ok(()),
                 _ => Err("not serving"),
@@ -140,7 +150,7 @@ fn member_that_restarts_alone_after_a_crash_holds_calls_until_it_has_a_quorum() 
 }
 
 #[test]
-fn member_that_was_stopped_cleanly_serves_its_last_state_without_a_quorum() {
+fn cleanly_stopped_member_serves_its_last_state_without_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
     cluster.members[2].kill();
@@ -152,7 +162,7 @@ fn member_that_was_stopped_cleanly_serves_its_last_state_without_a_quorum() {
 }
 
 #[test]
-fn sole_member_reads_its_acknowledged_writes_at_once_after_a_crash() {
+fn single_member_serves_acknowledged_writes_immediately_after_crash() {
     let mut cluster = Cluster::start(1, &FLAGS);
     let address = cluster.members[0].address();
     for round in 0..10 {
@@ -171,17 +181,17 @@ fn sole_member_reads_its_acknowledged_writes_at_once_after_a_crash() {
 }
 
 #[test]
-fn joining_member_holds_calls_until_it_has_caught_up() {
+fn joining_member_blocks_calls_until_it_has_caught_up() {
     let mut cluster = Cluster::prepare(2, &FLAGS);
     let founder = format!("m0={}", cluster.members[0].peer_url());
-    cluster.members[0].belongs_to("new", &founder);
+    cluster.members[0].set_initial_cluster("new", &founder);
     cluster.members[0].start();
-    cluster.members[0].serves(1);
+    cluster.members[0].wait_until_ready(1);
     let (address, peer_url) = (cluster.members[1].address(), cluster.members[1].peer_url());
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
     etcdctl
         .run(&format!("member add m1 --learner --peer-urls={peer_url}"))
-        .has("added to cluster");
+        .assert_contains("added to cluster");
     // The joining member listens on a different peer port than it advertises, so the leader never reaches it.
     let mut command = gatehouse();
     command
@@ -198,6 +208,6 @@ fn joining_member_holds_calls_until_it_has_caught_up() {
     ));
     command.arg(format!("--listen-client-urls=http://{address}"));
     command.arg(format!("--advertise-client-urls=http://{address}"));
-    cluster.members[1].start_as(command);
+    cluster.members[1].start_with(command);
     assert_holds_calls(&address);
 }

@@ -2,13 +2,13 @@
 
 use crate::client::{Client, block_on};
 use crate::harness::Cluster;
-use crate::http::ask::ask;
+use crate::http::client::http_request;
 use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;
 
 #[test]
-fn no_progress_notification_is_below_the_start_revision() {
+fn progress_notification_is_never_below_start_revision() {
     let cluster = Cluster::start_in_memory(&["--watch-progress-notify-interval=100ms"]);
     let create = |watch_id, start_revision| {
         RequestUnion::CreateRequest(pb::WatchCreateRequest {
@@ -26,25 +26,25 @@ fn no_progress_notification_is_below_the_start_revision() {
         RequestUnion::ProgressRequest(pb::WatchProgressRequest {}),
     ];
     let address = cluster.members[0].address();
-    let answers = block_on(async {
+    let responses = block_on(async {
         Client::anonymous(&address)
-            .ask_on_one_stream(requests, 5)
+            .watch_responses(requests, 5)
             .await
     })
     .unwrap();
-    let notified = answers.iter().filter(|answer| !answer.created);
+    let notified = responses.iter().filter(|response| !response.created);
     let notified: Vec<_> = notified
-        .map(|answer| (answer.watch_id, answer.header.unwrap().revision))
+        .map(|response| (response.watch_id, response.header.unwrap().revision))
         .collect();
     assert_eq!(notified, [(present, 1); 3]);
 }
 
 #[test]
-fn renewals_on_one_stream_share_syncs_and_are_answered_in_order() {
+fn keep_alives_on_one_stream_share_syncs_and_are_answered_in_order() {
     let cluster = Cluster::start(1, &[]);
     let address = cluster.members[0].address();
     let syncs = || -> u64 {
-        let metrics = ask(&address, "GET /metrics", &[], "").body;
+        let metrics = http_request(&address, "GET /metrics", &[], "").body;
         let count = metrics
             .lines()
             .find_map(|line| line.strip_prefix("etcd_disk_wal_fsync_duration_seconds_count "));
@@ -58,12 +58,12 @@ fn renewals_on_one_stream_share_syncs_and_are_answered_in_order() {
             .map(|id| client.lease_grant(pb::LeaseGrantRequest { id: *id, ttl: 60 }));
         try_join_all(grants).await.unwrap();
         let before = syncs();
-        let mut answers = client.keep_alive_stream(leases.clone()).await.unwrap();
+        let mut responses = client.keep_alive_stream(leases.clone()).await.unwrap();
         for id in &leases {
-            let answer = answers.message().await.unwrap().unwrap();
-            assert_eq!((answer.id, answer.ttl), (*id, 60));
+            let response = responses.message().await.unwrap().unwrap();
+            assert_eq!((response.id, response.ttl), (*id, 60));
         }
-        assert_eq!(answers.message().await.unwrap(), None);
+        assert_eq!(responses.message().await.unwrap(), None);
         let syncs = syncs() - before;
         assert!(syncs < 450, "600 renewals took {syncs} syncs");
     });

@@ -70,13 +70,13 @@ async fn get(etcd: &gatehouse_madsim::Members, member: u64, serializable: bool) 
 }
 
 #[madsim::test]
-async fn a_reader_that_asks_the_leader_is_told_the_truth() {
+async fn linearizable_read_passes_the_checker() {
     let verdict = judged(false).await;
     assert_eq!(verdict.kind, VerdictKind::Ok, "{}", verdict.sentence);
 }
 
 #[madsim::test]
-async fn a_reader_that_does_not_may_be_told_what_is_old() {
+async fn stale_serializable_read_is_reported_as_violation() {
     let verdict = judged(true).await;
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(

@@ -26,10 +26,10 @@ const SERVICES: [&str; 3] = ["rpc.proto", "lock.proto", "election.proto"];
 const SERVICES_FILE: &str = "services.bin";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let files = generated()?;
-    let folder = written();
+    let files = generate_files()?;
+    let folder = output_dir();
     fs::create_dir_all(&folder)?;
-    for name in contents(&folder)?.into_keys() {
+    for name in read_generated_files(&folder)?.into_keys() {
         if !files.contains_key(&name) {
             fs::remove_file(folder.join(&name))?;
             eprintln!("removed src/pb/{name}");
@@ -47,12 +47,12 @@ fn root() -> &'static Path {
 }
 
 /// Returns the directory of the checked-in generated files.
-fn written() -> PathBuf {
+fn output_dir() -> PathBuf {
     root().join("src/pb")
 }
 
 /// Generates the expected contents of `src/pb/` by file name: the code of each package, and [`SERVICES_FILE`].
-fn generated() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
+fn generate_files() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let descriptors = protox::compile(PROTOS, [root().join("proto")])?;
     let folder = tempfile::tempdir()?;
     tonic_prost_build::configure()
@@ -62,16 +62,16 @@ fn generated() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
         .emit_rerun_if_changed(false)
         .out_dir(folder.path())
         .compile_fds(descriptors)?;
-    let mut files = contents(folder.path())?;
+    let mut files = read_generated_files(folder.path())?;
     for (name, code) in &mut files {
-        *code = [with_header(name).as_bytes(), code].concat();
+        *code = [file_header(name).as_bytes(), code].concat();
     }
-    files.insert(SERVICES_FILE.to_owned(), services()?);
+    files.insert(SERVICES_FILE.to_owned(), service_descriptors()?);
     Ok(files)
 }
 
 /// Returns the encoded descriptors of the services and their messages, without source comments.
-fn services() -> Result<Vec<u8>, Box<dyn Error>> {
+fn service_descriptors() -> Result<Vec<u8>, Box<dyn Error>> {
     let mut descriptors = protox::compile(SERVICES, [root().join("proto")])?;
     for file in &mut descriptors.file {
         file.source_code_info = None;
@@ -80,7 +80,7 @@ fn services() -> Result<Vec<u8>, Box<dyn Error>> {
 }
 
 /// Returns the header comment for a generated file, which explains how to regenerate it.
-fn with_header(name: &str) -> String {
+fn file_header(name: &str) -> String {
     let package = name.trim_end_matches(".rs");
     format!(
         "//! Package `{package}` of `proto/`, written by `cargo run -p gatehouse-proto-gen`: change the `.proto` file and run\n\
@@ -89,7 +89,7 @@ fn with_header(name: &str) -> String {
 }
 
 /// Reads every file in `folder` by name, except the handwritten `mod.rs`.
-fn contents(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
+fn read_generated_files(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -106,13 +106,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_checked_in_is_what_proto_says() {
-        let generated = generated().expect("proto/ compiles");
-        let written = contents(&written()).expect("src/pb can be read");
-        let mut differing: Vec<&String> = generated.keys().chain(written.keys()).collect();
+    fn checked_in_code_matches_proto_files() {
+        let generated = generate_files().expect("proto/ compiles");
+        let checked_in = read_generated_files(&output_dir()).expect("src/pb can be read");
+        let mut differing: Vec<&String> = generated.keys().chain(checked_in.keys()).collect();
         differing.sort();
         differing.dedup();
-        differing.retain(|name| generated.get(*name) != written.get(*name));
+        differing.retain(|name| generated.get(*name) != checked_in.get(*name));
         assert!(
             differing.is_empty(),
             "src/pb is not what proto/ says; it differs in {differing:?}. Run `cargo run -p gatehouse-proto-gen`"

@@ -2,14 +2,14 @@
 
 use crate::plan::Plan;
 use crate::token::Token;
-use gatehouse::platform::{Setter, watched};
+use gatehouse::platform::{ValueSetter, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Progress of a labelled step.
 #[derive(Clone, Debug)]
-enum Reached {
-    Nothing,
+enum StepProgress {
+    NotSent,
     Sent,
     /// The step has finished. Holds the token if the step was a successful login.
     Returned(Option<Token>),
@@ -17,7 +17,7 @@ enum Reached {
 
 /// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
-pub struct Labels(Arc<BTreeMap<String, Setter<Reached>>>);
+pub struct Labels(Arc<BTreeMap<String, ValueSetter<StepProgress>>>);
 
 impl Labels {
     /// Creates the labels of `plan`, with no step sent yet.
@@ -29,46 +29,52 @@ impl Labels {
         let labels = steps.filter_map(|step| step.when.label.clone());
         Labels(Arc::new(
             labels
-                .map(|label| (label, watched(Reached::Nothing).0))
+                .map(|label| (label, watched(StepProgress::NotSent).0))
                 .collect(),
         ))
     }
 
     /// Marks the step with this label as sent. Does nothing if `label` is `None`.
     pub fn sent(&self, label: Option<&String>) {
-        self.set(label, Reached::Sent);
+        self.set(label, StepProgress::Sent);
     }
 
     /// Marks the step with this label as finished, and stores its token if it was a successful login. Does nothing if
     /// `label` is `None`.
     pub fn returned(&self, label: Option<&String>, token: Option<Token>) {
-        self.set(label, Reached::Returned(token));
+        self.set(label, StepProgress::Returned(token));
     }
 
-    fn set(&self, label: Option<&String>, reached: Reached) {
+    fn set(&self, label: Option<&String>, progress: StepProgress) {
         if let Some(setter) = label.and_then(|label| self.0.get(label)) {
-            setter.set(reached);
+            setter.set(progress);
         }
     }
 
     /// Waits until the step with this label has been sent.
     pub async fn wait_sent(&self, label: &str) {
-        self.wait(label, |reached| !matches!(reached, Reached::Nothing))
+        self.wait(label, |progress| !matches!(progress, StepProgress::NotSent))
             .await;
     }
 
     /// Waits until the step with this label has finished. Returns its token if it was a successful login.
     pub async fn wait_returned(&self, label: &str) -> Option<Token> {
         match self
-            .wait(label, |reached| matches!(reached, Reached::Returned(_)))
+            .wait(label, |progress| {
+                matches!(progress, StepProgress::Returned(_))
+            })
             .await
         {
-            Some(Reached::Returned(token)) => token,
-            Some(Reached::Nothing | Reached::Sent) | None => None,
+            Some(StepProgress::Returned(token)) => token,
+            Some(StepProgress::NotSent | StepProgress::Sent) | None => None,
         }
     }
 
-    async fn wait(&self, label: &str, enough: impl FnMut(&Reached) -> bool) -> Option<Reached> {
-        self.0.get(label)?.watched().wait_for(enough).await
+    async fn wait(
+        &self,
+        label: &str,
+        is_reached: impl FnMut(&StepProgress) -> bool,
+    ) -> Option<StepProgress> {
+        self.0.get(label)?.watched().wait_for(is_reached).await
     }
 }

@@ -10,7 +10,7 @@ mod made;
 
 use gatehouse_judge::jepsen::Recording;
 use gatehouse_judge::verdict::VerdictKind;
-use made::{Size, history};
+use made::{HistoryParams, history};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -24,13 +24,13 @@ const RUNS: u32 = 20;
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
 /// History files that are reported as one table row.
-struct Group {
+struct HistoryGroup {
     name: String,
     files: Vec<PathBuf>,
 }
 
 /// Results of one checker by file: whether the history is linearizable, and how long the check took.
-type Times = BTreeMap<PathBuf, (bool, Duration)>;
+type CheckResults = BTreeMap<PathBuf, (bool, Duration)>;
 
 #[expect(
     clippy::print_stdout,
@@ -38,17 +38,17 @@ type Times = BTreeMap<PathBuf, (bool, Duration)>;
 )]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
-    let mut groups = made_groups(directory.path())?;
+    let mut groups = generate_groups(directory.path())?;
     if let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES") {
-        groups.extend(found_groups(Path::new(&folder))?);
+        groups.extend(read_groups(Path::new(&folder))?);
     }
-    let program = build(directory.path())?;
-    let mut right = true;
+    let program = build_porcupine(directory.path())?;
+    let mut passed = true;
     println!(
         "| histories | calls | judge | with explanations | porcupine | ratio |\n|---|---|---|---|---|---|"
     );
     for group in &groups {
-        let (mut calls, mut ours, mut explained) = (0, Times::new(), Duration::ZERO);
+        let (mut calls, mut ours, mut explained) = (0, CheckResults::new(), Duration::ZERO);
         for file in &group.files {
             let recording = Recording::read(file, std::fs::File::open(file)?, None)?;
             calls += recording.len();
@@ -56,47 +56,47 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             explained += shortest(|| recording.judge().kind).1;
             if kind == VerdictKind::Undecided {
                 println!("not settled: {}", file.display());
-                right = false;
+                passed = false;
             }
             ours.insert(file.clone(), (kind == VerdictKind::Ok, time));
         }
         let time = milliseconds(ours.values().map(|(_, time)| *time).sum());
-        let mut beside = "| |".to_owned();
+        let mut comparison = "| |".to_owned();
         if let Some(program) = &program {
-            let theirs = porcupine(program, &group.files)?;
-            for (file, (is_right, _)) in &theirs {
-                if ours[file].0 != *is_right {
-                    println!("porcupine says {is_right}: {}", file.display());
-                    right = false;
+            let theirs = run_porcupine(program, &group.files)?;
+            for (file, (is_linearizable, _)) in &theirs {
+                if ours[file].0 != *is_linearizable {
+                    println!("porcupine says {is_linearizable}: {}", file.display());
+                    passed = false;
                 }
             }
             let theirs = milliseconds(theirs.values().map(|(_, time)| *time).sum());
-            beside = format!("{theirs:.2} ms | {:.1} |", theirs / time);
+            comparison = format!("{theirs:.2} ms | {:.1} |", theirs / time);
         }
         let (name, explained) = (&group.name, milliseconds(explained));
-        println!("| {name} | {calls} | {time:.2} ms | {explained:.2} ms | {beside}");
+        println!("| {name} | {calls} | {time:.2} ms | {explained:.2} ms | {comparison}");
         for (_, limit) in LIMITS_MS
             .iter()
             .filter(|(start, _)| name.starts_with(start))
         {
             if time > *limit {
                 println!("too slow: {limit} ms is the limit");
-                right = false;
+                passed = false;
             }
         }
     }
-    Ok(if right {
+    Ok(if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
 }
 
-fn shortest(judge: impl Fn() -> VerdictKind) -> (VerdictKind, Duration) {
+fn shortest(check: impl Fn() -> VerdictKind) -> (VerdictKind, Duration) {
     let mut best = (VerdictKind::Undecided, Duration::MAX);
     for _ in 0..RUNS {
         let start = Instant::now();
-        let kind = judge();
+        let kind = check();
         best = (kind, best.1.min(start.elapsed()));
     }
     best
@@ -107,7 +107,7 @@ fn milliseconds(time: Duration) -> f64 {
 }
 
 /// Generates histories of 50 clients and writes them to `directory`.
-fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
+fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
         ("right", 0, false),
@@ -115,7 +115,7 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         ("1 % lost", 1, false),
         ("1 % lost, one wrong get", 1, true),
     ] {
-        let size = Size {
+        let size = HistoryParams {
             clients: 50,
             calls: 2_000,
             keys: 10,
@@ -124,7 +124,7 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         };
         let file = directory.join(format!("{lost}-{is_wrong}.edn"));
         std::fs::write(&file, history(1, size))?;
-        groups.push(Group {
+        groups.push(HistoryGroup {
             name: format!("2,000 calls of 50 clients, {what}"),
             files: vec![file],
         });
@@ -133,11 +133,11 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
 }
 
 /// Returns one group for each subfolder of `folder`.
-fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
+fn read_groups(folder: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;
         let mut paths: Vec<PathBuf> = entries
-            .map(|it| Ok(it?.path()))
+            .map(|entry| Ok(entry?.path()))
             .collect::<Result<_, std::io::Error>>()?;
         paths.sort();
         Ok(paths)
@@ -147,7 +147,7 @@ fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         let files = list(&folder)?;
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let name = format!("{name}, {} files", files.len());
-        groups.push(Group { name, files });
+        groups.push(HistoryGroup { name, files });
     }
     Ok(groups)
 }
@@ -157,7 +157,7 @@ fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     clippy::print_stdout,
     reason = "whoever reads the figures wants to know why some are missing"
 )]
-fn build(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
+fn build_porcupine(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
     let program = directory.join("porcupine");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/porcupine");
     let mut go = Command::new("go");
@@ -172,7 +172,7 @@ fn build(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
     }
 }
 
-fn porcupine(program: &Path, files: &[PathBuf]) -> Result<Times, Box<dyn Error>> {
+fn run_porcupine(program: &Path, files: &[PathBuf]) -> Result<CheckResults, Box<dyn Error>> {
     let output = Command::new(program)
         .arg(RUNS.to_string())
         .args(files)
@@ -180,7 +180,7 @@ fn porcupine(program: &Path, files: &[PathBuf]) -> Result<Times, Box<dyn Error>>
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into());
     }
-    let mut times = Times::new();
+    let mut times = CheckResults::new();
     for line in String::from_utf8(output.stdout)?.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, verdict, nanoseconds] = fields.as_slice() else {

@@ -32,8 +32,8 @@ const PEAK_KIB_MAX: u64 = 1 << 20;
     reason = "the figures are what this program is for"
 )]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let asked = std::env::args().skip(1).find_map(|word| word.parse().ok());
-    let calls: u64 = asked.unwrap_or(CALLS);
+    let requested = std::env::args().skip(1).find_map(|word| word.parse().ok());
+    let calls: u64 = requested.unwrap_or(CALLS);
     let start = Instant::now();
     let history = synthetic::generate(calls, 1);
     let made = start.elapsed().as_secs_f64();
@@ -44,22 +44,19 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         before >> 10
     );
 
-    let (start, on_processor) = (Instant::now(), processor_seconds()?);
+    let (start, cpu_start) = (Instant::now(), cpu_seconds()?);
     let verdict = verdict_of(&history);
-    let (elapsed, seconds) = (
-        start.elapsed().as_secs_f64(),
-        processor_seconds()? - on_processor,
-    );
+    let (elapsed, seconds) = (start.elapsed().as_secs_f64(), cpu_seconds()? - cpu_start);
     let peak = peak_kib()?;
     let rate = f64::from(u32::try_from(calls)?) / seconds;
     println!(
         "judged in {seconds:.2} s of one processor ({elapsed:.2} s passed) = {rate:.0} calls/s; peak {} MiB",
         peak >> 10
     );
-    let read_seconds = read_again(history)?;
+    let read_seconds = measure_reload(history)?;
     let peak = peak_kib()?;
-    let right = verdict.kind == VerdictKind::Ok;
-    if !right {
+    let is_ok = verdict.kind == VerdictKind::Ok;
+    if !is_ok {
         println!("the verdict is not ok: {}", verdict.sentence);
     }
     // The time limits scale with the number of calls. The memory limit applies only up to the default size.
@@ -78,7 +75,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             PEAK_KIB_MAX >> 10
         );
     }
-    Ok(if right && fast && small {
+    Ok(if is_ok && fast && small {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -90,15 +87,15 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     clippy::print_stdout,
     reason = "the figures are what this program is for"
 )]
-fn read_again(history: History) -> Result<f64, Box<dyn Error>> {
+fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.jsonl");
     let events = history.events.len();
     save_history(&file, &history)?;
     drop(history);
-    let on_processor = processor_seconds()?;
+    let cpu_start = cpu_seconds()?;
     let again = load_history(&file)?;
-    let seconds = processor_seconds()? - on_processor;
+    let seconds = cpu_seconds()? - cpu_start;
     println!(
         "read {} events, {} MB, in {seconds:.2} s of one processor; peak {} MiB",
         again.events.len(),
@@ -112,7 +109,7 @@ fn read_again(history: History) -> Result<f64, Box<dyn Error>> {
 }
 
 /// Returns the CPU time of this thread in seconds, which other load on the machine does not affect.
-fn processor_seconds() -> Result<f64, Box<dyn Error>> {
+fn cpu_seconds() -> Result<f64, Box<dyn Error>> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanos: u64 = stat.split(' ').next().unwrap_or_default().parse()?;
     Ok(std::time::Duration::from_nanos(nanos).as_secs_f64())

@@ -7,8 +7,8 @@
 
 mod memory;
 
-use gatehouse_judge::search::workload::{Size, generate};
-use gatehouse_judge::search::{Budget, Settled, find_order};
+use gatehouse_judge::search::workload::{WorkloadParams, generate};
+use gatehouse_judge::search::{Budget, SearchOutcome, find_order};
 use memory::peak_kib;
 use std::error::Error;
 use std::process::ExitCode;
@@ -30,42 +30,42 @@ const SECONDS_MAX: f64 = 30.0;
     reason = "the figures are what this program is for"
 )]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let mut right = true;
+    let mut passed = true;
     for unknown_percent in [0, 10, 20, 33] {
         for wrong in [false, true] {
-            let size = Size {
+            let size = WorkloadParams {
                 clients: 16,
                 calls: 2_000,
                 unknown_percent,
                 wrong,
             };
-            let (mut definite, mut worst, mut total) = (0, 0.0_f64, 0.0);
+            let (mut decided, mut worst, mut total) = (0, 0.0_f64, 0.0);
             for seed in 1..=SEEDS {
                 let history = generate(seed, size);
                 let start = Instant::now();
-                let settled = find_order(&history, BUDGET);
+                let outcome = find_order(&history, BUDGET);
                 let seconds = start.elapsed().as_secs_f64();
-                definite += u64::from(!matches!(settled, Settled::Open { .. }));
+                decided += u64::from(!matches!(outcome, SearchOutcome::Open { .. }));
                 worst = worst.max(seconds);
                 total += seconds;
             }
             let kind = if wrong { "one wrong put" } else { "right" };
             println!(
-                "2,000 calls, {unknown_percent} % lost, {kind}: {definite} of {SEEDS} settled, {total:.1} s in all, \
+                "2,000 calls, {unknown_percent} % lost, {kind}: {decided} of {SEEDS} settled, {total:.1} s in all, \
                  {worst:.1} s at most, peak {} MiB",
                 peak_kib()? >> 10
             );
-            if definite < SEEDS {
-                println!("not settled: {} of {SEEDS}", SEEDS - definite);
-                right = false;
+            if decided < SEEDS {
+                println!("not settled: {} of {SEEDS}", SEEDS - decided);
+                passed = false;
             }
             if worst > SECONDS_MAX {
                 println!("too slow: {SECONDS_MAX} s for a history is the limit");
-                right = false;
+                passed = false;
             }
         }
     }
-    Ok(if right {
+    Ok(if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

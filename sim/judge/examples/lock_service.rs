@@ -5,16 +5,16 @@ use gatehouse_judge::linearizability::{History, Model, check};
 use gatehouse_judge::verdict::Verdict;
 
 /// A service with any number of locks.
-struct Locks;
+struct LockService;
 
 #[derive(PartialEq)]
-enum Call {
+enum LockCall {
     Lock { name: &'static str, client: u32 },
     Unlock { name: &'static str, client: u32 },
 }
 
-impl Model for Locks {
-    type Call = Call;
+impl Model for LockService {
+    type Call = LockCall;
     /// Whether the call succeeded.
     type Answer = bool;
     /// The client that holds the lock, if any.
@@ -24,25 +24,30 @@ impl Model for Locks {
         None
     }
 
-    fn step(&self, holder: &Option<u32>, call: &Call, done: Option<&bool>) -> Option<Option<u32>> {
-        let (can, after) = match call {
-            Call::Lock { client, .. } => (holder.is_none(), Some(*client)),
-            Call::Unlock { client, .. } => (*holder == Some(*client), None),
+    fn step(
+        &self,
+        holder: &Option<u32>,
+        call: &LockCall,
+        done: Option<&bool>,
+    ) -> Option<Option<u32>> {
+        let (is_allowed, after) = match call {
+            LockCall::Lock { client, .. } => (holder.is_none(), Some(*client)),
+            LockCall::Unlock { client, .. } => (*holder == Some(*client), None),
         };
-        let is_right = done.is_none_or(|done| *done == can);
-        is_right.then_some(if can { after } else { *holder })
+        let is_consistent = done.is_none_or(|done| *done == is_allowed);
+        is_consistent.then_some(if is_allowed { after } else { *holder })
     }
 
-    fn part<'c>(&self, call: &'c Call) -> &'c str {
+    fn part<'c>(&self, call: &'c LockCall) -> &'c str {
         match call {
-            Call::Lock { name, .. } | Call::Unlock { name, .. } => name,
+            LockCall::Lock { name, .. } | LockCall::Unlock { name, .. } => name,
         }
     }
 
-    fn tell(&self, call: &Call, done: Option<&bool>) -> String {
+    fn tell(&self, call: &LockCall, done: Option<&bool>) -> String {
         let what = match call {
-            Call::Lock { .. } => "lock",
-            Call::Unlock { .. } => "unlock",
+            LockCall::Lock { .. } => "lock",
+            LockCall::Unlock { .. } => "unlock",
         };
         let end = done.map_or(
             "never answered",
@@ -60,17 +65,17 @@ impl Model for Locks {
 
 /// Checks a history in which client 2 acquires the lock before client 1 releases it.
 fn two_holders() -> Verdict {
-    let mut history = History::<Locks>::new();
+    let mut history = History::<LockService>::new();
     let name = "door";
     for (client, call) in [
-        ("client 1", Call::Lock { name, client: 1 }),
-        ("client 2", Call::Lock { name, client: 2 }),
-        ("client 1", Call::Unlock { name, client: 1 }),
+        ("client 1", LockCall::Lock { name, client: 1 }),
+        ("client 2", LockCall::Lock { name, client: 2 }),
+        ("client 1", LockCall::Unlock { name, client: 1 }),
     ] {
         let call = history.invoke(client, call);
         history.answer(call, true);
     }
-    check(&Locks, &history)
+    check(&LockService, &history)
 }
 
 #[expect(clippy::print_stdout, reason = "an example shows what comes out")]
@@ -83,7 +88,7 @@ fn main() {
 }
 
 #[test]
-fn both_clients_are_named() {
+fn verdict_names_the_calls_of_both_lock_holders() {
     let verdict = two_holders();
     assert_eq!(verdict.calls, [1, 3]);
     assert!(

@@ -8,38 +8,38 @@ const MILLION: i128 = 1_000_000;
 
 /// Offset and drift of a member's clock from `at_us` until the next adjustment.
 #[derive(Clone, Copy, Debug, Default)]
-struct Turn {
+struct ClockAdjustment {
     at_us: u64,
     ahead_us: i64,
     drift_ppm: i64,
 }
 
-impl Turn {
+impl ClockAdjustment {
     /// Returns the clock's reading at virtual time `at_us`, in microseconds since the start of the run.
-    fn shows(self, at_us: u64) -> i64 {
-        let since = i128::from(at_us.saturating_sub(self.at_us));
-        let drifted = since * i128::from(self.drift_ppm) / MILLION;
-        let shown = i128::from(at_us) + i128::from(self.ahead_us) + drifted;
-        i64::try_from(shown).unwrap_or(i64::MAX)
+    fn reading_at(self, at_us: u64) -> i64 {
+        let elapsed = i128::from(at_us.saturating_sub(self.at_us));
+        let drifted = elapsed * i128::from(self.drift_ppm) / MILLION;
+        let reading = i128::from(at_us) + i128::from(self.ahead_us) + drifted;
+        i64::try_from(reading).unwrap_or(i64::MAX)
     }
 }
 
 /// Clock adjustments of each member, as recorded in the history.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Clocks(BTreeMap<u64, Vec<Turn>>);
+pub(crate) struct MemberClocks(BTreeMap<u64, Vec<ClockAdjustment>>);
 
-impl Clocks {
+impl MemberClocks {
     /// Collects all clock adjustments from `events`.
-    pub(crate) fn of(events: &[Event]) -> Clocks {
-        let mut clocks = Clocks::default();
+    pub(crate) fn of(events: &[Event]) -> MemberClocks {
+        let mut clocks = MemberClocks::default();
         for event in events {
-            clocks.take(event);
+            clocks.observe(event);
         }
         clocks
     }
 
     /// Records `event` if it is a clock adjustment. Events must be passed in order.
-    pub(crate) fn take(&mut self, event: &Event) {
+    pub(crate) fn observe(&mut self, event: &Event) {
         if let What::Clock {
             member,
             ahead_us,
@@ -47,7 +47,7 @@ impl Clocks {
         } = event.what
         {
             let at_us = event.at_us;
-            self.0.entry(member).or_default().push(Turn {
+            self.0.entry(member).or_default().push(ClockAdjustment {
                 at_us,
                 ahead_us,
                 drift_ppm,
@@ -56,21 +56,24 @@ impl Clocks {
     }
 
     /// Returns the lowest and highest reading of a member's clock from `from_us` to `to_us`, inclusive.
-    pub(crate) fn during(&self, member: u64, from_us: u64, to_us: u64) -> (i64, i64) {
-        let turns = self.0.get(&member).map_or(&[][..], Vec::as_slice);
-        let all = std::iter::once(Turn::default()).chain(turns.iter().copied());
-        let ends = turns.iter().map(|turn| turn.at_us).chain([u64::MAX]);
-        let mut shown = (i64::MAX, i64::MIN);
-        for (turn, end_us) in all.zip(ends) {
-            let (first, last) = (turn.at_us.max(from_us), end_us.min(to_us));
+    pub(crate) fn reading_range(&self, member: u64, from_us: u64, to_us: u64) -> (i64, i64) {
+        let adjustments = self.0.get(&member).map_or(&[][..], Vec::as_slice);
+        let all = std::iter::once(ClockAdjustment::default()).chain(adjustments.iter().copied());
+        let ends = adjustments
+            .iter()
+            .map(|adjustment| adjustment.at_us)
+            .chain([u64::MAX]);
+        let mut range = (i64::MAX, i64::MIN);
+        for (adjustment, end_us) in all.zip(ends) {
+            let (first, last) = (adjustment.at_us.max(from_us), end_us.min(to_us));
             if first <= last {
                 for at_us in [first, last] {
-                    let now = turn.shows(at_us);
-                    shown = (shown.0.min(now), shown.1.max(now));
+                    let now = adjustment.reading_at(at_us);
+                    range = (range.0.min(now), range.1.max(now));
                 }
             }
         }
-        shown
+        range
     }
 }
 
@@ -78,7 +81,7 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    fn turned(at_us: u64, ahead_us: i64, drift_ppm: i64) -> Event {
+    fn clock_event(at_us: u64, ahead_us: i64, drift_ppm: i64) -> Event {
         let what = What::Clock {
             member: 2,
             ahead_us,
@@ -88,14 +91,21 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_shows_what_its_turns_make_of_the_time() {
-        let events = [turned(1_000, 500, 100_000), turned(3_000, -2_000, 0)];
-        let clocks = Clocks::of(&events);
-        assert_eq!(clocks.during(1, 10, 20), (10, 20), "nothing is told of it");
-        assert_eq!(clocks.during(2, 10, 20), (10, 20));
-        assert_eq!(clocks.during(2, 1_500, 2_000), (2_050, 2_600));
-        assert_eq!(clocks.during(2, 4_000, 4_000), (2_000, 2_000));
+    fn clock_readings_follow_offset_and_drift() {
+        let events = [
+            clock_event(1_000, 500, 100_000),
+            clock_event(3_000, -2_000, 0),
+        ];
+        let clocks = MemberClocks::of(&events);
+        assert_eq!(
+            clocks.reading_range(1, 10, 20),
+            (10, 20),
+            "nothing is told of it"
+        );
+        assert_eq!(clocks.reading_range(2, 10, 20), (10, 20));
+        assert_eq!(clocks.reading_range(2, 1_500, 2_000), (2_050, 2_600));
+        assert_eq!(clocks.reading_range(2, 4_000, 4_000), (2_000, 2_000));
         // The interval includes the moment at which the clock was set back.
-        assert_eq!(clocks.during(2, 2_000, 4_000), (1_000, 3_700));
+        assert_eq!(clocks.reading_range(2, 2_000, 4_000), (1_000, 3_700));
     }
 }

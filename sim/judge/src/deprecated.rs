@@ -8,8 +8,8 @@
 use crate::history_file::{self, HistoryError};
 use crate::judgement::{self, Judgement};
 use crate::marks::{self, Marks};
-use crate::search::workload::{self, Size};
-use crate::search::{self, Budget, Settled};
+use crate::search::workload::{self, WorkloadParams};
+use crate::search::{self, Budget, SearchOutcome};
 use crate::verdict::Verdict;
 use crate::{input_file, record, synthetic, words};
 use history::{Header, History, Op};
@@ -541,19 +541,19 @@ pub fn of_history(history: &History) -> Marks {
 
 /// Predecessor of [`search::find_order`](crate::search::find_order).
 #[deprecated(note = "use `search::find_order`")]
-pub fn settle(history: &History, budget: Budget) -> Settled {
+pub fn settle(history: &History, budget: Budget) -> SearchOutcome {
     search::find_order(&history.into(), budget)
 }
 
 /// Predecessor of [`search::workload::generate`](crate::search::workload::generate).
 #[deprecated(note = "use `search::workload::generate`")]
-pub fn make(seed: u64, size: Size) -> History {
+pub fn make(seed: u64, size: WorkloadParams) -> History {
     make_with_order(seed, size).0
 }
 
 /// Predecessor of [`search::workload::generate_with_order`](crate::search::workload::generate_with_order).
 #[deprecated(note = "use `search::workload::generate_with_order`")]
-pub fn make_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
+pub fn make_with_order(seed: u64, size: WorkloadParams) -> (History, Vec<u64>) {
     let (history, order) = workload::generate_with_order(seed, size);
     (freeze_generated(&history), order)
 }
@@ -586,4 +586,31 @@ fn convert<T: Serialize, U: DeserializeOwned>(value: &T) -> serde_json::Result<U
 /// Converts a value that both generations of types can represent.
 fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
     convert(value).expect("a successor has every field and variant of its frozen type")
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod search_aliases {
+    #[deprecated(note = "renamed to `SearchOutcome`")]
+    pub use crate::search::SearchOutcome as Settled;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod search_workload_aliases {
+    #[deprecated(note = "renamed to `WorkloadParams`")]
+    pub type Size = crate::search::workload::WorkloadParams;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod words_aliases {
+    #[deprecated(note = "renamed to `describe_v2_request`")]
+    pub use crate::words::describe_v2_request as asked;
 }

@@ -14,8 +14,8 @@ use std::path::Path;
 /// file.
 pub fn open(path: &Path) -> io::Result<File> {
     let kind = std::fs::metadata(path)?.file_type();
-    match other_than_a_file(kind) {
-        Some(what) if !is_open_already(path) => {
+    match describe_special_file(kind) {
+        Some(what) if !is_inherited_descriptor(path) => {
             let what = format!("{what}, not a file");
             Err(io::Error::new(io::ErrorKind::InvalidInput, what))
         }
@@ -23,7 +23,7 @@ pub fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-fn other_than_a_file(kind: FileType) -> Option<&'static str> {
+fn describe_special_file(kind: FileType) -> Option<&'static str> {
     let kinds = [
         (kind.is_dir(), "a directory"),
         (kind.is_fifo(), "a FIFO"),
@@ -33,7 +33,7 @@ fn other_than_a_file(kind: FileType) -> Option<&'static str> {
     kinds.into_iter().find_map(|(is, what)| is.then_some(what))
 }
 
-fn is_open_already(path: &Path) -> bool {
-    let places = ["/dev/stdin", "/dev/fd", "/proc/self/fd"];
-    places.iter().any(|place| path.starts_with(place))
+fn is_inherited_descriptor(path: &Path) -> bool {
+    let prefixes = ["/dev/stdin", "/dev/fd", "/proc/self/fd"];
+    prefixes.iter().any(|prefix| path.starts_with(prefix))
 }

@@ -1,7 +1,7 @@
 //! Entry points of the checker. A history is checked against the members' records if it has any, and otherwise from the
 //! clients' observations alone.
 
-use crate::checker::{Case, Staleness};
+use crate::checker::{ParsedHistory, Staleness};
 use crate::record::{Failure, History};
 use crate::search;
 use crate::v2;
@@ -29,15 +29,15 @@ pub fn verdict_of(history: &History) -> Verdict {
 /// A history without member records is checked by the [search](crate::search) alone. For other histories, the search
 /// adds explanations to violations and cross-checks a sample of those that pass.
 pub fn assess(history: &History) -> Judgement {
-    at_its_end(history, with_v2(history, examine_v3))
+    with_run_failure(history, with_v2(history, examine_v3))
 }
 
 /// Checks the v2 calls separately, and all other events with `examine`. A v3 violation takes precedence.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
-    let Some(apart) = v2::apart(history) else {
+    let Some(split) = v2::split(history) else {
         return examine(history);
     };
-    let rest = apart.rest.as_ref().map(examine);
+    let rest = split.rest.as_ref().map(examine);
     let rest = rest.unwrap_or_else(|| Judgement {
         verdict: Verdict::ok(),
         staleness: Staleness::default(),
@@ -45,7 +45,7 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     if rest.verdict.kind == VerdictKind::Violation {
         return rest;
     }
-    let verdict = apart.judge();
+    let verdict = split.check_v2();
     match verdict.kind {
         VerdictKind::Ok => rest,
         _ => Judgement { verdict, ..rest },
@@ -53,17 +53,17 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
 }
 
 /// Applies the failure that the run itself recorded, if any. A violation found by the checker takes precedence.
-fn at_its_end(history: &History, judgement: Judgement) -> Judgement {
+fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
-            verdict: noticed(failure),
+            verdict: verdict_from_failure(failure),
             ..judgement
         },
         _ => judgement,
     }
 }
 
-fn noticed(failure: &Failure) -> Verdict {
+fn verdict_from_failure(failure: &Failure) -> Verdict {
     Verdict {
         kind: failure.verdict,
         property: Some(failure.property.clone()),
@@ -75,11 +75,11 @@ fn noticed(failure: &Failure) -> Verdict {
 
 fn examine_v3(history: &History) -> Judgement {
     let first = examine_v3_briefly(history);
-    if search::is_bare(history) {
+    if search::is_client_only(history) {
         return first;
     }
     Judgement {
-        verdict: search::second(history, first.verdict),
+        verdict: search::cross_check(history, first.verdict),
         ..first
     }
 }
@@ -87,20 +87,22 @@ fn examine_v3(history: &History) -> Judgement {
 /// Checks a run like [`assess`], but skips the cross-check by the [search](crate::search), which takes longer than all
 /// other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
-    at_its_end(history, with_v2(history, examine_v3_briefly))
+    with_run_failure(history, with_v2(history, examine_v3_briefly))
 }
 
 fn examine_v3_briefly(history: &History) -> Judgement {
-    let (verdict, staleness) = match Case::open(history) {
-        Err(unfit) => (unfit, Staleness::default()),
-        Ok(_) if search::is_bare(history) => (search::judge_alone(history), Staleness::default()),
-        Ok(case) => case.judge(),
+    let (verdict, staleness) = match ParsedHistory::parse(history) {
+        Err(malformed) => (malformed, Staleness::default()),
+        Ok(_) if search::is_client_only(history) => {
+            (search::check_client_only(history), Staleness::default())
+        }
+        Ok(case) => case.check(),
     };
     Judgement { verdict, staleness }
 }
 
 /// Returns whether the history is well-formed enough to be checked.
 #[cfg(test)]
-pub(crate) fn is_sound(history: &History) -> bool {
-    Case::open(history).is_ok()
+pub(crate) fn is_well_formed(history: &History) -> bool {
+    ParsedHistory::parse(history).is_ok()
 }

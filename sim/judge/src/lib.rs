@@ -51,8 +51,8 @@
 //! The modules are declared in dependency order: each one uses only those declared above it.
 
 // Utilities: files, maps, random numbers and strings.
+mod dense_map;
 pub mod input_file;
-mod numbered;
 mod random;
 pub mod text;
 
@@ -66,7 +66,7 @@ pub mod objects;
 // Histories: types, file format, validation and formatting.
 pub mod history_file;
 pub mod record;
-mod sequence;
+mod validation;
 pub mod words;
 
 // Histories recorded by other tools.
@@ -76,9 +76,9 @@ pub mod jepsen;
 mod clocks;
 
 // The reference model of etcd's behaviour.
+mod inconclusive_errors;
 mod model;
-mod noncommittal;
-mod sameness;
+mod reply_comparison;
 
 // Checks for the v2 API.
 mod v2;

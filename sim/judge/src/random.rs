@@ -3,11 +3,11 @@
 
 /// Seeded SplitMix64 random number generator.
 #[derive(Clone, Debug)]
-pub(crate) struct Random(pub u64);
+pub(crate) struct Rng(pub u64);
 
-impl Random {
+impl Rng {
     /// Returns the next 64 random bits.
-    pub(crate) fn draw(&mut self) -> u64 {
+    pub(crate) fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.0;
         word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -17,7 +17,7 @@ impl Random {
 
     /// Returns a random number below `bound`, which must be at least 1.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.draw() % bound
+        self.next_u64() % bound
     }
 
     /// Returns a random number in `low..=high`.
@@ -31,7 +31,7 @@ impl Random {
     }
 
     /// Returns true with a probability of `of_thousand` in 1000.
-    pub(crate) fn rarely(&mut self, of_thousand: u64) -> bool {
+    pub(crate) fn chance_per_mille(&mut self, of_thousand: u64) -> bool {
         self.below(1000) < of_thousand
     }
 

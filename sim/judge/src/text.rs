@@ -12,11 +12,11 @@ use std::ops::Deref;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum length of an interned string, in bytes. It covers names and keys but not large values.
-const SHARED_BYTES_MAX: usize = 64;
+const INTERNED_BYTES_MAX: usize = 64;
 
 /// Number of slots in each thread's intern table. A new string evicts the one in its slot, so memory use is bounded for
 /// any input.
-const PLACES: usize = 4096;
+const INTERN_SLOTS: usize = 4096;
 
 thread_local! {
     static SHARED: RefCell<Vec<Text>> = const { RefCell::new(Vec::new()) };
@@ -38,24 +38,24 @@ impl Text {
     }
 
     /// Creates a `Text`, reusing an equal string from this thread's intern table if there is one.
-    fn shared(text: &str) -> Text {
+    fn intern(text: &str) -> Text {
         if text.is_empty() {
             return Text::default();
         }
-        if text.len() > SHARED_BYTES_MAX {
+        if text.len() > INTERNED_BYTES_MAX {
             return Text(ArcStr::from(text));
         }
-        let places = u64::try_from(PLACES).expect("a small number");
-        let place = usize::try_from(xxh3_64(text.as_bytes()) % places).expect("below PLACES");
+        let slots = u64::try_from(INTERN_SLOTS).expect("a small number");
+        let slot = usize::try_from(xxh3_64(text.as_bytes()) % slots).expect("below PLACES");
         SHARED.with_borrow_mut(|shared| {
             if shared.is_empty() {
-                shared.resize(PLACES, Text::default());
+                shared.resize(INTERN_SLOTS, Text::default());
             }
-            let kept = &mut shared[place];
-            if kept.as_str() != text {
-                *kept = Text(ArcStr::from(text));
+            let cached = &mut shared[slot];
+            if cached.as_str() != text {
+                *cached = Text(ArcStr::from(text));
             }
-            kept.clone()
+            cached.clone()
         })
     }
 }
@@ -83,19 +83,19 @@ impl Borrow<str> for Text {
 
 impl From<&str> for Text {
     fn from(text: &str) -> Text {
-        Text::shared(text)
+        Text::intern(text)
     }
 }
 
 impl From<String> for Text {
     fn from(text: String) -> Text {
-        Text::shared(&text)
+        Text::intern(&text)
     }
 }
 
 impl From<&String> for Text {
     fn from(text: &String) -> Text {
-        Text::shared(text)
+        Text::intern(text)
     }
 }
 
@@ -196,16 +196,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_short_texts_share_their_memory() {
+    fn equal_short_texts_share_one_allocation() {
         let (one, other) = (Text::from("/app/x"), Text::from("/app/x".to_owned()));
         assert_eq!(one.as_ptr(), other.as_ptr());
         assert_eq!(std::mem::size_of::<Option<Text>>(), 8);
     }
 
     #[test]
-    fn a_text_is_what_it_was_made_of() {
-        let long = "x".repeat(SHARED_BYTES_MAX + 1);
-        let many: Vec<String> = (0..3 * PLACES).map(|number| number.to_string()).collect();
+    fn text_keeps_its_content_through_interning_and_json() {
+        let long = "x".repeat(INTERNED_BYTES_MAX + 1);
+        let many: Vec<String> = (0..3 * INTERN_SLOTS)
+            .map(|number| number.to_string())
+            .collect();
         let texts: Vec<Text> = many.iter().map(Text::from).collect();
         assert_eq!(texts, many);
         for text in ["", "a\n\"\0é", &long] {

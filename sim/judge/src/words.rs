@@ -9,6 +9,8 @@ use serde_json::json;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::{kind, op};
 
+pub use crate::deprecated::words_aliases::*;
+
 /// Maximum number of key-value pairs shown for one response.
 const PAIRS_SHOWN: usize = 3;
 
@@ -90,7 +92,7 @@ pub fn describe_op(op: &Op) -> String {
             (all["limit"], all["revision"]) = (json!(limit), json!(revision));
             all
         }
-        _ => return subject(op),
+        _ => return describe_without_options(op),
     };
     let given = options
         .as_object()
@@ -100,11 +102,11 @@ pub fn describe_op(op: &Op) -> String {
     let given: Vec<String> = given
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    format!("{} [{}]", subject(op), given.join(" "))
+    format!("{} [{}]", describe_without_options(op), given.join(" "))
 }
 
 /// Describes an operation without its options.
-fn subject(op: &Op) -> String {
+fn describe_without_options(op: &Op) -> String {
     let kind = op_name(op).trim_end_matches("-with");
     match op {
         Op::Login { user, .. }
@@ -168,7 +170,9 @@ fn subject(op: &Op) -> String {
         | Op::AlarmRaise { of: member }
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } => format!("{kind} n{member}"),
-        Op::V2 { user, ask, .. } => format!("{kind} {}{}", asked(ask), by(user)),
+        Op::V2 { user, ask, .. } => {
+            format!("{kind} {}{}", describe_v2_request(ask), user_suffix(user))
+        }
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
         Op::AuthEnable {}
         | Op::AuthDisable {}
@@ -185,7 +189,7 @@ fn subject(op: &Op) -> String {
 }
 
 /// Returns the suffix that names the user of a v2 request, such as ` by alice`.
-fn by(user: &str) -> String {
+fn user_suffix(user: &str) -> String {
     match user {
         "" => " by a guest".to_owned(),
         user => format!(" by {user}"),
@@ -193,7 +197,7 @@ fn by(user: &str) -> String {
 }
 
 /// Describes a request of the v2 API, such as `quorum get /k`.
-pub fn asked(ask: &V2Ask) -> String {
+pub fn describe_v2_request(ask: &V2Ask) -> String {
     match ask {
         V2Ask::Put { key, value } => format!("put {key} = {}", value.escape_debug()),
         V2Ask::Get { key, quorum: false } => format!("get {key}"),
@@ -272,7 +276,7 @@ pub fn reply(reply: &Reply) -> String {
 /// permission denied"`.
 pub fn outcome(outcome: &Outcome) -> String {
     match outcome {
-        Outcome::Ok(told) => format!("done with {}", reply(told)),
+        Outcome::Ok(response) => format!("done with {}", reply(response)),
         Outcome::Refused { code, message } => {
             format!("refused with {code} \"{}\"", message.escape_debug())
         }
@@ -308,7 +312,7 @@ fn watched(watched: &Watched) -> String {
     let count = watched.changes.len();
     let changes = if count == 1 { "change" } else { "changes" };
     let end = match &watched.ended {
-        Some(why) => format!("ended with \"{}\"", why.escape_debug()),
+        Some(reason) => format!("ended with \"{}\"", reason.escape_debug()),
         None if watched.left => "left".to_owned(),
         None => "broken off".to_owned(),
     };

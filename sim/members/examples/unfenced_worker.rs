@@ -96,8 +96,8 @@ async fn client(channel: AnyChannel) -> Result<Client, Error> {
 }
 
 async fn count(client: &mut Client) -> Result<u32, Error> {
-    let answer = client.get("count", None).await?;
-    let value = answer
+    let response = client.get("count", None).await?;
+    let value = response
         .kvs()
         .first()
         .and_then(|pair| pair.value_str().ok()?.parse().ok());
@@ -122,8 +122,8 @@ async fn job(client: &mut Client, is_fenced: bool) -> Result<bool, Error> {
     let before = count(client).await?;
     sleep(Duration::from_millis(300)).await;
     let write = TxnOp::put("count", (before + 1).to_string(), None);
-    let is_there = Compare::create_revision(lock.key(), CompareOp::Greater, 0);
-    let fence: Vec<Compare> = is_fenced.then_some(is_there).into_iter().collect();
+    let still_holds_lock = Compare::create_revision(lock.key(), CompareOp::Greater, 0);
+    let fence: Vec<Compare> = is_fenced.then_some(still_holds_lock).into_iter().collect();
     let transaction = Txn::new().when(fence).and_then([write]);
     let is_counted = client.txn(transaction).await?.succeeded();
     // If the revoke fails, the lease expires on its own.
@@ -132,7 +132,7 @@ async fn job(client: &mut Client, is_fenced: bool) -> Result<bool, Error> {
 }
 
 #[test]
-fn a_pause_loses_a_job_unless_writes_are_fenced() {
+fn paused_worker_loses_a_job_unless_writes_are_fenced() {
     assert!(lost_job(false).is_some());
     assert_eq!(lost_job(true), None);
 }

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::machine::{Condition, Machine};
 use crate::settings::connect;
 use crate::syscall_shim;
-use gatehouse::observer::{Observed, Observer};
+use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, Clock, Disk, SimClock, SimDisk, with_deadline};
 use gatehouse::server::{Parts, Tls, run};
@@ -28,18 +28,18 @@ pub type AnyChannel =
     BoxCloneSyncService<http::Request<Body>, http::Response<Body>, tower::BoxError>;
 
 /// Last octet of the IP address of the node that sets up the cluster and enables auth.
-const ADMINISTRATOR: u8 = 254;
+const ADMIN_LAST_OCTET: u8 = 254;
 
 /// Timeout of one set-up call while the cluster elects its first leader.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff between two attempts at a set-up call.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The term and number of the member that most recently became leader, unless it has stepped down since.
 #[derive(Clone, Default)]
-struct Leader(Arc<Mutex<Option<(u64, u64)>>>);
+struct LeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
 
-impl Leader {
+impl LeaderTracker {
     fn known(&self) -> MutexGuard<'_, Option<(u64, u64)>> {
         // Every update is a single assignment, so the value behind a poisoned lock is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -47,20 +47,20 @@ impl Leader {
 }
 
 /// Observes one member's role changes and updates the shared record of the leader.
-struct Watcher {
+struct LeaderObserver {
     member: u64,
-    leader: Leader,
+    leader: LeaderTracker,
 }
 
-impl Observer for Watcher {
-    fn observe(&self, event: Observed<'_>) {
-        let Observed::Role { term, leader } = event else {
+impl Observer for LeaderObserver {
+    fn observe(&self, event: ObservedEvent<'_>) {
+        let ObservedEvent::Role { term, leader } = event else {
             return;
         };
         let mut known = self.leader.known();
         if leader && known.is_none_or(|(newest, _)| term >= newest) {
             *known = Some((term, self.member));
-        } else if !leader && known.is_some_and(|(_, who)| who == self.member) {
+        } else if !leader && known.is_some_and(|(_, leader_id)| leader_id == self.member) {
             *known = None;
         }
     }
@@ -72,16 +72,17 @@ pub struct Members {
     machines: Vec<Machine>,
     addresses: Vec<IpAddr>,
     net: Arc<NetSim>,
-    leader: Leader,
+    leader: LeaderTracker,
 }
 
 impl Cluster {
     /// Boots all members, each on its own madsim node, and returns once the cluster serves clients.
     pub async fn start(self, handle: &Handle) -> Members {
         syscall_shim::install();
-        let leader = Leader::default();
-        let places = (1..).zip(self.addresses());
-        let machines = places.map(|place| boot(&self, handle, place, &leader));
+        let leader = LeaderTracker::default();
+        let numbered_addresses = (1..).zip(self.addresses());
+        let machines = numbered_addresses
+            .map(|numbered_address| boot(&self, handle, numbered_address, &leader));
         let members = Members {
             machines: machines.collect(),
             addresses: self.addresses(),
@@ -91,11 +92,11 @@ impl Cluster {
         let administrator = handle
             .create_node()
             .name("etcd-administrator")
-            .ip(self.address(ADMINISTRATOR))
+            .ip(self.address(ADMIN_LAST_OCTET))
             .build();
-        let ways = members.addresses.iter();
-        let ways: Vec<Channel> = ways.map(|address| connect(&[*address], None)).collect();
-        let prepared = administrator.spawn(prepare(ways, self.root));
+        let channels = members.addresses.iter();
+        let channels: Vec<Channel> = channels.map(|address| connect(&[*address], None)).collect();
+        let prepared = administrator.spawn(prepare(channels, self.root));
         // The task cannot be cancelled, because its node is killed only afterwards.
         let _ = prepared.await;
         handle.kill(administrator.id());
@@ -135,10 +136,10 @@ impl Members {
 
     /// Returns the machine of `member`, which gives access to its disk and clock.
     pub fn machine_of(&self, member: u64) -> &Machine {
-        let place = member
+        let index = member
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
-        let machine = place.and_then(|place| self.machines.get(place));
+        let machine = index.and_then(|index| self.machines.get(index));
         let size = self.machines.len();
         machine.unwrap_or_else(|| panic!("there is no member {member}: they are 1 to {size}"))
     }
@@ -151,7 +152,7 @@ impl Members {
         }
         machine.cut_power();
         let mut known = self.leader.known();
-        if known.is_some_and(|(_, who)| who == member) {
+        if known.is_some_and(|(_, leader_id)| leader_id == member) {
             *known = None;
         }
     }
@@ -206,17 +207,17 @@ fn boot(
     cluster: &Cluster,
     handle: &Handle,
     (member, address): (u64, IpAddr),
-    leader: &Leader,
+    leader: &LeaderTracker,
 ) -> Machine {
     let (disk, clock) = (SimDisk::new(madsim::rand::random()), SimClock::new());
     let config = cluster.settings((member, address));
     let leader = leader.clone();
     let (own_disk, own_clock) = (disk.clone(), clock.clone());
-    let served = move || {
+    let serve = move || {
         let parts = Parts {
             disk: Disk::simulated(own_disk.clone()),
             clock: Clock::simulated(own_clock.clone()),
-            observer: Arc::new(Watcher {
+            observer: Arc::new(LeaderObserver {
                 member,
                 leader: leader.clone(),
             }),
@@ -227,10 +228,10 @@ fn boot(
         async move {
             // Members are never shut down gracefully. Keep the sender alive for as long as the member runs.
             let (_stop, stopped) = watch::channel(false);
-            let ended = run(config, parts, stopped).await;
+            let result = run(config, parts, stopped).await;
             // A member is expected to stop when its disk fails. Any other error is a bug in the server, not in the
             // test.
-            if let Err(error) = ended
+            if let Err(error) = result
                 && !disk.has_failed()
                 && !disk.has_no_power()
                 && !disk.is_rotten()
@@ -240,20 +241,20 @@ fn boot(
         }
     };
     let name = format!("etcd-{member}");
-    Machine::boot(handle, (name, address), (disk, clock), served)
+    Machine::boot(handle, (name, address), (disk, clock), serve)
 }
 
 /// Waits until the cluster has a leader. If `root` holds a password, then creates the user `root` and enables auth.
-async fn prepare(ways: Vec<Channel>, root: Option<String>) {
-    let mut ways = ways.iter().cycle().cloned();
-    let mut way = || ways.next().expect("there is a member");
+async fn prepare(channels: Vec<Channel>, root: Option<String>) {
+    let mut channels = channels.iter().cycle().cloned();
+    let mut next_channel = || channels.next().expect("there is a member");
     let read = pb::RangeRequest {
         key: "\0".into(),
         ..pb::RangeRequest::default()
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, read.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, read.clone(), |request| async {
             KvClient::new(channel).range(request).await
         })
     })
@@ -265,9 +266,9 @@ async fn prepare(ways: Vec<Channel>, root: Option<String>) {
         password,
         ..pb::AuthUserAddRequest::default()
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, user.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, user.clone(), |request| async {
             AuthClient::new(channel).user_add(request).await
         })
     })
@@ -276,16 +277,16 @@ async fn prepare(ways: Vec<Channel>, root: Option<String>) {
         user: root(),
         role: root(),
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, grant.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, grant.clone(), |request| async {
             AuthClient::new(channel).user_grant_role(request).await
         })
     })
     .await;
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, pb::AuthEnableRequest {}, |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, pb::AuthEnableRequest {}, |request| async {
             AuthClient::new(channel).auth_enable(request).await
         })
     })
@@ -294,7 +295,7 @@ async fn prepare(ways: Vec<Channel>, root: Option<String>) {
 
 /// Retries `call` until it succeeds, or until its error shows that an earlier attempt, whose response was lost, took
 /// effect.
-async fn until_done<T, F>(mut call: impl FnMut() -> F)
+async fn retry_until_done<T, F>(mut call: impl FnMut() -> F)
 where
     F: Future<Output = Result<T, Status>>,
 {
@@ -303,6 +304,6 @@ where
         if text.contains("already exists") || text.contains("user name is empty") {
             return;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_BACKOFF).await;
     }
 }

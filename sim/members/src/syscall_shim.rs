@@ -22,7 +22,7 @@ type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
 /// Cached address of libc's own `syscall`. Null until first use.
-static REAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+static LIBC_SYSCALL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
 
 /// Overrides libc's `syscall`.
 ///
@@ -46,14 +46,14 @@ unsafe extern "C" fn syscall(
         // SAFETY: the caller provides a buffer of `length` bytes, as the system call requires.
         return unsafe { getrandom(a as *mut c_void, length, flags) } as c_long;
     }
-    let mut real = REAL.load(Ordering::Relaxed);
+    let mut real = LIBC_SYSCALL.load(Ordering::Relaxed);
     if real.is_null() {
         // SAFETY: the name is a NUL-terminated string, and the next definition after this one is libc's.
         real = unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) };
         if real.is_null() {
             return fail(libc::ENOSYS);
         }
-        REAL.store(real, Ordering::Relaxed);
+        LIBC_SYSCALL.store(real, Ordering::Relaxed);
     }
     // SAFETY: `real` is libc's `syscall`, which takes its arguments in the same places (see the module's header).
     unsafe { std::mem::transmute::<*mut c_void, Syscall>(real)(number, a, b, c, d, e, f) }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_direct_system_call_draws_from_the_simulation() {
+    fn raw_getrandom_syscall_returns_bytes_determined_by_the_seed() {
         let draw = |seed| {
             let run = move || {
                 let runtime =

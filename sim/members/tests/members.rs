@@ -22,18 +22,18 @@ fn on_seeds<F: Future<Output = ()> + 'static>(test: fn(Handle) -> F) {
             runtime.set_time_limit(Duration::from_secs(60));
             runtime.block_on(async {
                 let handle = Handle::current();
-                let is_over = Arc::new(AtomicBool::new(false));
-                let tells = Arc::clone(&is_over);
+                let is_done = Arc::new(AtomicBool::new(false));
+                let done_flag = Arc::clone(&is_done);
                 let node = handle.create_node().ip([10, 1, 0, 1].into());
                 node.init(move || {
-                    let (test, tells) = (test(Handle::current()), Arc::clone(&tells));
+                    let (test, done_flag) = (test(Handle::current()), Arc::clone(&done_flag));
                     async move {
                         test.await;
-                        tells.store(true, Ordering::Relaxed);
+                        done_flag.store(true, Ordering::Relaxed);
                     }
                 })
                 .build();
-                while !is_over.load(Ordering::Relaxed) {
+                while !is_done.load(Ordering::Relaxed) {
                     sleep(Duration::from_millis(10)).await;
                 }
             });
@@ -42,7 +42,7 @@ fn on_seeds<F: Future<Output = ()> + 'static>(test: fn(Handle) -> F) {
     }
 }
 
-fn signed<M>(message: M, token: &str) -> Request<M> {
+fn with_token<M>(message: M, token: &str) -> Request<M> {
     let mut request = Request::new(message);
     if !token.is_empty() {
         let token = token.parse().expect("a header's value");
@@ -51,40 +51,42 @@ fn signed<M>(message: M, token: &str) -> Request<M> {
     request
 }
 
-async fn log_in(way: AnyChannel, password: &str) -> Result<String, Status> {
+async fn log_in(channel: AnyChannel, password: &str) -> Result<String, Status> {
     let request = pb::AuthenticateRequest {
         name: "root".into(),
         password: password.into(),
     };
-    let answer = AuthClient::new(way).authenticate(request).await?;
-    Ok(answer.into_inner().token)
+    let response = AuthClient::new(channel).authenticate(request).await?;
+    Ok(response.into_inner().token)
 }
 
-async fn put(way: AnyChannel, token: &str, value: &str) -> Result<(), Status> {
+async fn put(channel: AnyChannel, token: &str, value: &str) -> Result<(), Status> {
     let request = pb::PutRequest {
         key: "a".into(),
         value: value.to_owned().into(),
         ..pb::PutRequest::default()
     };
     let call = timeout(Duration::from_secs(8), async {
-        KvClient::new(way).put(signed(request, token)).await
+        KvClient::new(channel).put(with_token(request, token)).await
     });
-    let late = |_| Status::deadline_exceeded("no answer");
-    call.await.map_err(late)?.map(|_| ())
+    let timed_out = |_| Status::deadline_exceeded("no answer");
+    call.await.map_err(timed_out)?.map(|_| ())
 }
 
-async fn read(way: AnyChannel, token: &str) -> Result<String, Status> {
+async fn read(channel: AnyChannel, token: &str) -> Result<String, Status> {
     let request = pb::RangeRequest {
         key: "a".into(),
         ..pb::RangeRequest::default()
     };
-    let answer = KvClient::new(way).range(signed(request, token)).await?;
-    let pair = answer.into_inner().kvs.pop().expect("it was written");
+    let response = KvClient::new(channel)
+        .range(with_token(request, token))
+        .await?;
+    let pair = response.into_inner().kvs.pop().expect("it was written");
     Ok(String::from_utf8_lossy(&pair.value).into_owned())
 }
 
 /// Retries `call` until it succeeds.
-async fn sure<T, F: Future<Output = Result<T, Status>>>(call: impl Fn() -> F) -> T {
+async fn retry_until_ok<T, F: Future<Output = Result<T, Status>>>(call: impl Fn() -> F) -> T {
     loop {
         match call().await {
             Ok(done) => return done,
@@ -98,7 +100,7 @@ fn leader(etcd: &Members) -> u64 {
 }
 
 #[test]
-fn whoever_is_nobody_is_refused() {
+fn cluster_with_auth_rejects_anonymous_callers_and_accepts_root() {
     on_seeds(|handle| async move {
         let etcd = Cluster::new(3).auth("secret").start(&handle).await;
         let refused = put(etcd.channel(), "", "1").await.unwrap_err();
@@ -112,7 +114,7 @@ fn whoever_is_nobody_is_refused() {
 }
 
 #[test]
-fn what_was_acknowledged_outlasts_the_power_of_all() {
+fn acknowledged_writes_survive_power_loss_on_all_members() {
     on_seeds(|handle| async move {
         let etcd = Cluster::new(3).start(&handle).await;
         put(etcd.channel(), "", "kept").await.unwrap();
@@ -120,40 +122,46 @@ fn what_was_acknowledged_outlasts_the_power_of_all() {
         assert_eq!(etcd.leader(), None);
         assert!(put(etcd.channel(), "", "lost").await.is_err());
         (1..=3).for_each(|member| etcd.restart(member));
-        assert_eq!(sure(|| read(etcd.channel(), "")).await, "kept");
+        assert_eq!(retry_until_ok(|| read(etcd.channel(), "")).await, "kept");
     });
 }
 
 #[test]
-fn a_leader_that_is_cut_off_is_replaced() {
+fn isolated_leader_is_replaced_and_catches_up_after_rejoining() {
     on_seeds(|handle| async move {
         let etcd = Cluster::new(3).start(&handle).await;
         let first = leader(&etcd);
         etcd.isolate(first);
         let other = if first == 1 { 2 } else { 1 };
-        sure(|| put(etcd.channel_to(other), "", "2")).await;
+        retry_until_ok(|| put(etcd.channel_to(other), "", "2")).await;
         assert_ne!(leader(&etcd), first);
         etcd.rejoin(first);
-        assert_eq!(sure(|| read(etcd.channel_to(first), "")).await, "2");
+        assert_eq!(
+            retry_until_ok(|| read(etcd.channel_to(first), "")).await,
+            "2"
+        );
     });
 }
 
 #[test]
-fn a_full_disk_ends_a_member_and_not_the_cluster() {
+fn cluster_keeps_serving_when_the_leaders_disk_is_full() {
     on_seeds(|handle| async move {
         let etcd = Cluster::new(3).start(&handle).await;
         let full = leader(&etcd);
         etcd.machine_of(full).disk().set_room(Some(0));
         let other = if full == 1 { 2 } else { 1 };
-        sure(|| put(etcd.channel_to(other), "", "2")).await;
+        retry_until_ok(|| put(etcd.channel_to(other), "", "2")).await;
         etcd.machine_of(full).disk().set_room(None);
         etcd.restart(full);
-        assert_eq!(sure(|| read(etcd.channel_to(full), "")).await, "2");
+        assert_eq!(
+            retry_until_ok(|| read(etcd.channel_to(full), "")).await,
+            "2"
+        );
     });
 }
 
 #[test]
 #[should_panic(expected = "1 to 7 members, not 8")]
-fn a_cluster_has_its_limits() {
+fn cluster_with_more_than_seven_members_panics() {
     let _ = Cluster::new(8);
 }

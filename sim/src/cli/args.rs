@@ -1,6 +1,8 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
-use crate::cli::options::{Compared, Jobs, Kept, Options, Output, Server};
+use crate::cli::options::{
+    CommonOptions, DeterminismOptions, JobOptions, OutputOptions, ReportOptions, SimulationOptions,
+};
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::Object;
 use gatehouse_sim::fuzz::Profile;
@@ -21,7 +23,7 @@ const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 
 pub(crate) struct Args {
     /// Options that apply when no command is given.
     #[command(flatten)]
-    options: Options,
+    options: CommonOptions,
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 }
@@ -36,41 +38,41 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "files")]
         all: bool,
         #[command(flatten)]
-        seeds: Seeds,
+        seeds: SeedArgs,
         #[command(flatten)]
-        options: Options,
+        options: CommonOptions,
     },
     /// Searches for failures with plans generated from seeds; Ctrl-C stops it and keeps the results
-    Fuzz(Session),
+    Fuzz(FuzzArgs),
     /// Repeats a run; --verbose adds the log
     Replay {
         #[command(flatten)]
-        what: Selection,
+        what: PlanArgs,
         /// Logs the run at debug level
         #[arg(long)]
         verbose: bool,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        kept: Kept,
+        kept: ReportOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Minimises a failing plan and saves it in scenarios/found (with --bug: in the report directory)
     Shrink {
         #[command(flatten)]
-        what: Selection,
+        what: PlanArgs,
         /// Time limit for shrinking, in minutes [default: 1]
         #[arg(long, value_name = "M", value_parser = minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        jobs: Jobs,
+        jobs: JobOptions,
         #[command(flatten)]
-        kept: Kept,
+        kept: ReportOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Checks determinism: runs every seed in two processes and compares the trace hashes
     Twice {
@@ -80,23 +82,23 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "files")]
         all: bool,
         #[command(flatten)]
-        seeds: Seeds,
+        seeds: SeedArgs,
         #[arg(long, value_name = "P", help = profile_help("Runs the plans drawn from the seeds instead of scenarios"), value_parser = profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
         profile: Option<Profile>,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Searches for each planted bug and reports which property detected it, and how quickly
     #[command(after_help = known_bugs())]
-    Bugs(Hunt),
+    Bugs(BugsArgs),
     /// Writes an HTML report of a stored history, or summarises a directory of `run` or `fuzz` results
     Report {
         /// History file, or directory of results
         run: PathBuf,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Lists the scenarios
     Scenarios {
@@ -105,7 +107,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         export: Option<PathBuf>,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Checks stored histories, recorded by this simulator or by Jepsen
     Check {
@@ -115,15 +117,15 @@ pub(crate) enum Command {
         #[arg(long, value_name = "M", help = model_help(), value_parser = model)]
         model: Option<Object>,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
 }
 
 /// Arguments of the `fuzz` command.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Session {
+pub(crate) struct FuzzArgs {
     #[command(flatten)]
-    pub(crate) seeds: Seeds,
+    pub(crate) seeds: SeedArgs,
     /// Stops after M minutes; without --seeds, it starts at seed 1
     #[arg(long, value_name = "M", value_parser = minutes)]
     pub(crate) minutes: Option<Duration>,
@@ -140,19 +142,19 @@ pub(crate) struct Session {
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub(crate) shard: Option<Shard>,
     #[command(flatten)]
-    options: Options,
+    options: CommonOptions,
 }
 
 /// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Hunt {
+pub(crate) struct BugsArgs {
     /// Slugs of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
     /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
     pub(crate) random: bool,
     #[command(flatten)]
-    pub(crate) seeds: Seeds,
+    pub(crate) seeds: SeedArgs,
     /// Minimises each failing plan and reports how many calls remain
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
@@ -160,16 +162,16 @@ pub(crate) struct Hunt {
     #[arg(long, value_name = "M", value_parser = minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
-    server: Server,
+    server: SimulationOptions,
     #[command(flatten)]
-    jobs: Jobs,
+    jobs: JobOptions,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// Arguments that select one plan and its seed, for `replay` and `shrink`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Selection {
+pub(crate) struct PlanArgs {
     /// A plan file, a scenario's name, or the seed of a generated plan (or, with --scenario, of that scenario)
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
@@ -186,10 +188,10 @@ pub(crate) struct Selection {
 impl Args {
     /// Returns the options that are shared between commands. Options that the given command does not accept have their
     /// default values.
-    pub(crate) fn options(&self) -> Options {
+    pub(crate) fn options(&self) -> CommonOptions {
         let (server, jobs, kept, output) = match &self.command {
             None => return self.options.clone(),
-            Some(Command::Run { options, .. } | Command::Fuzz(Session { options, .. })) => {
+            Some(Command::Run { options, .. } | Command::Fuzz(FuzzArgs { options, .. })) => {
                 return options.clone();
             }
             Some(Command::Replay {
@@ -206,7 +208,7 @@ impl Args {
                 ..
             }) => (Some(server), Some(jobs), Some(kept), output),
             Some(Command::Twice { server, output, .. }) => (Some(server), None, None, output),
-            Some(Command::Bugs(Hunt {
+            Some(Command::Bugs(BugsArgs {
                 server,
                 jobs,
                 output,
@@ -218,19 +220,19 @@ impl Args {
                 | Command::Scenarios { output, .. },
             ) => (None, None, None, output),
         };
-        Options {
+        CommonOptions {
             server: server.cloned().unwrap_or_default(),
             jobs: jobs.cloned().unwrap_or_default(),
             kept: kept.cloned().unwrap_or_default(),
-            compared: Compared::default(),
+            compared: DeterminismOptions::default(),
             output: output.clone(),
         }
     }
 }
 
 /// Returns the help text `what`, followed by the names of all profiles.
-fn profile_help(what: &str) -> String {
-    format!("{what}: {}", profile_names())
+fn profile_help(description: &str) -> String {
+    format!("{description}: {}", profile_names())
 }
 
 fn profile_names() -> String {
@@ -269,30 +271,30 @@ pub(crate) struct Shard {
 
 /// Evenly spaced sequence of seeds: a whole range, or one shard of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct SeedSequence {
     first: u64,
     step: u64,
     /// Number of seeds in the sequence.
     pub(crate) count: usize,
 }
 
-impl Share {
+impl SeedSequence {
     /// Returns the seeds of `shard`, or all of `seeds` without one. A shard gets every n-th seed, so that all shards
     /// take about equally long.
-    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> Share {
+    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> SeedSequence {
         let Shard { number, of } = shard.unwrap_or(Shard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);
         let count = all.saturating_sub(number - 1).div_ceil(of);
-        Share {
+        SeedSequence {
             first: seeds.start().saturating_add(number - 1),
             step: of,
             count: usize::try_from(count).unwrap_or(usize::MAX),
         }
     }
 
-    /// Returns the seed at the zero-based position `place`.
-    pub(crate) fn at(self, place: usize) -> u64 {
-        self.first + self.step * place as u64
+    /// Returns the seed at the zero-based position `index`.
+    pub(crate) fn at(self, index: usize) -> u64 {
+        self.first + self.step * index as u64
     }
 }
 
@@ -305,7 +307,7 @@ impl std::fmt::Display for Shard {
 fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/');
     let number = |text: &str| text.parse::<u64>().ok();
-    match parts.and_then(|(one, all)| Some((number(one)?, number(all)?))) {
+    match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
         Some((number, of)) if 1 <= number && number <= of => Ok(Shard { number, of }),
         Some((number, of)) => Err(format!("there is no share {number} of {of}")),
         None => Err("two numbers with / between them, such as 2/4".to_owned()),
@@ -331,7 +333,7 @@ fn minutes(text: &str) -> Result<Duration, String> {
 /// Arguments that select the seeds to run.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "seeds_given", multiple = true)]
-pub(crate) struct Seeds {
+pub(crate) struct SeedArgs {
     /// Runs only this seed
     #[arg(long, value_name = "N", conflicts_with = "seeds")]
     pub(crate) seed: Option<u64>,
@@ -362,7 +364,7 @@ fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     Ok(first..=last)
 }
 
-impl Seeds {
+impl SeedArgs {
     /// Returns the seeds given on the command line, or `None` if neither `--seed` nor `--seeds` was given.
     pub(crate) fn given(&self) -> Option<RangeInclusive<u64>> {
         self.seed
@@ -379,7 +381,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn the_definition_is_sound() {
+    fn clap_definition_is_valid() {
         Args::command().debug_assert();
     }
 
@@ -401,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn minutes_may_be_parts_of_one() {
+    fn minutes_accepts_fractions_and_rejects_invalid_values() {
         assert_eq!(minutes("0.5"), Ok(Duration::from_secs(30)));
         for wrong in ["-1", "NaN", "inf", "1e9", "soon"] {
             assert!(minutes(wrong).is_err(), "{wrong}");
@@ -409,16 +411,17 @@ mod tests {
     }
 
     #[test]
-    fn every_seed_is_in_one_share() {
+    fn every_seed_is_in_exactly_one_shard() {
         for of in 1..=7 {
-            let shares = (1..=of).map(|number| Share::of(&(5..=24), Some(Shard { number, of })));
-            let seeds = shares.flat_map(|share| (0..share.count).map(move |place| share.at(place)));
+            let shares =
+                (1..=of).map(|number| SeedSequence::of(&(5..=24), Some(Shard { number, of })));
+            let seeds = shares.flat_map(|share| (0..share.count).map(move |index| share.at(index)));
             let mut seeds: Vec<u64> = seeds.collect();
             seeds.sort_unstable();
             assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shares");
         }
         let last_of_many = Shard { number: 9, of: 9 };
-        assert_eq!(Share::of(&(1..=5), Some(last_of_many)).count, 0);
+        assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
         assert_eq!(shard("2/4"), Ok(Shard { number: 2, of: 4 }));
         for (wrong, why) in [
             ("0/4", "there is no share 0 of 4"),
@@ -432,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn the_help_of_each_command_shows_exactly_the_options_that_it_takes() {
+    fn help_of_each_command_lists_exactly_its_accepted_options() {
         let program = Args::command();
         let shown = |command: &clap::Command| -> BTreeSet<String> {
             assert!(
@@ -454,9 +457,9 @@ mod tests {
             let help = command.clone().render_long_help().to_string();
             for option in &all {
                 let option = format!("--{option}");
-                let typed = Args::try_parse_from(["gatehouse-sim", name, &option]);
+                let parsed = Args::try_parse_from(["gatehouse-sim", name, &option]);
                 let is_unknown =
-                    typed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
+                    parsed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
                 let is_shown = help
                     .lines()
                     .any(|line| line.split([' ', ',']).any(|word| word == option));
@@ -471,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_behind_the_command_or_without_one() {
+    fn misplaced_and_conflicting_options_are_rejected() {
         for line in [
             "gatehouse-sim --jobs 2",
             "gatehouse-sim run --seeds 1..3 --jobs 2",
@@ -483,8 +486,8 @@ mod tests {
             "gatehouse-sim --jobs 2 run",
             "gatehouse-sim run --seed 1 --seeds 1..3",
         ] {
-            let refused = Args::try_parse_from(line.split(' ')).unwrap_err();
-            assert_eq!(refused.kind(), ErrorKind::ArgumentConflict, "{refused}");
+            let error = Args::try_parse_from(line.split(' ')).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{error}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Validated settings from the command line and the environment. They contain no clap types, and no other module of the
 //! CLI reads environment variables.
 
-use crate::cli::options::{Format, Options as Typed};
+use crate::cli::options::{CommonOptions as Typed, OutputFormat};
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::no_such_bug;
 use gatehouse_sim::run::Options;
@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Default report directory, where histories are stored.
-const REPORT: &str = "reports/latest";
+const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
 
 /// Validated settings that all commands share.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct CheckedArgs {
     /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
     /// Output format of the results.
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
     /// Directory for histories.
     pub(crate) report: PathBuf,
     /// Command that starts this program, for use in printed replay instructions.
@@ -44,17 +44,17 @@ impl CheckedArgs {
     ///
     /// # Errors
     /// Returns a message for the user if the planted bug is unknown or the log level is invalid.
-    pub(crate) fn new(typed: &Typed) -> Result<CheckedArgs, String> {
+    pub(crate) fn new(given: &Typed) -> Result<CheckedArgs, String> {
         let Typed {
             server,
             jobs,
             kept,
             compared,
             output,
-        } = typed;
+        } = given;
         let bugs = match &server.bug {
             None => Vec::new(),
-            Some(slug) => planted(slug)?,
+            Some(slug) => bugs_by_slug(slug)?,
         };
         let level = kept.log_level.clone();
         let level = level.or_else(|| std::env::var("RUST_LOG").ok());
@@ -66,12 +66,12 @@ impl CheckedArgs {
             general: server.general,
             jobs: jobs.jobs.map_or_else(cores, usize::from),
             format: output.format,
-            report: report.unwrap_or_else(|| PathBuf::from(REPORT)),
-            program: program(
+            report: report.unwrap_or_else(|| PathBuf::from(DEFAULT_REPORT_DIRECTORY)),
+            program: program_command(
                 std::env::var_os("CARGO_MANIFEST_DIR"),
                 std::env::args_os().next(),
             ),
-            log: level.as_deref().map_or(Ok(None), directives)?,
+            log: level.as_deref().map_or(Ok(None), log_directives)?,
             keep_trace: compared.keep_trace,
             backwards: compared.backwards,
             details: false,
@@ -109,15 +109,15 @@ impl CheckedArgs {
 
 /// Returns the command that starts this program: `cargo run --` if cargo's environment variable is set, otherwise
 /// `argv[0]`.
-fn program(cargo: Option<OsString>, typed: Option<OsString>) -> String {
-    match typed {
-        Some(typed) if cargo.is_none() => typed.to_string_lossy().into_owned(),
+fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> String {
+    match argv0 {
+        Some(argv0) if manifest_dir.is_none() => argv0.to_string_lossy().into_owned(),
         _ => "cargo run --".to_owned(),
     }
 }
 
 /// Returns the planted bugs that `slug` selects, or an error message if there are none.
-pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
+pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     let bugs = Bug::named(slug);
     if bugs.is_empty() {
         return Err(no_such_bug(slug));
@@ -127,18 +127,18 @@ pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
 
 /// Converts a log level to filter directives, or to `None` if logging is off. A bare level applies only to this
 /// project's crates. Dependencies are limited to warnings, because some of them trace every byte.
-fn directives(level: &str) -> Result<Option<String>, String> {
-    let own = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
-    let all = match level {
+fn log_directives(level: &str) -> Result<Option<String>, String> {
+    let project_only = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
+    let filter = match level {
         "off" | "" => None,
         "error" => Some("error".to_owned()),
-        "warn" | "info" | "debug" | "trace" => own(level),
+        "warn" | "info" | "debug" | "trace" => project_only(level),
         other => Some(other.to_owned()),
     };
-    if let Some(all) = &all {
-        log_lines::check(all).map_err(|error| format!("log level \"{level}\": {error}"))?;
+    if let Some(filter) = &filter {
+        log_lines::check(filter).map_err(|error| format!("log level \"{level}\": {error}"))?;
     }
-    Ok(all)
+    Ok(filter)
 }
 
 #[cfg(test)]
@@ -146,29 +146,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bare_level_is_for_our_own_code() {
-        assert_eq!(directives("off"), Ok(None));
+    fn bare_log_level_applies_only_to_project_crates() {
+        assert_eq!(log_directives("off"), Ok(None));
         assert_eq!(
-            directives("debug"),
+            log_directives("debug"),
             Ok(Some("warn,gatehouse=debug,gatehouse_sim=debug".to_owned()))
         );
-        assert_eq!(directives("raft=info"), Ok(Some("raft=info".to_owned())));
+        assert_eq!(
+            log_directives("raft=info"),
+            Ok(Some("raft=info".to_owned()))
+        );
         assert!(
-            directives("gatehouse=loud")
+            log_directives("gatehouse=loud")
                 .unwrap_err()
                 .starts_with("log level \"gatehouse=loud\"")
         );
     }
 
     #[test]
-    fn a_slug_selects_its_sub_switches() {
-        assert_eq!(planted("authn-changepw-toctou").unwrap().len(), 3);
+    fn bug_slug_selects_all_its_variants() {
+        assert_eq!(bugs_by_slug("authn-changepw-toctou").unwrap().len(), 3);
         assert_eq!(
-            planted("authn-changepw-toctou/b").unwrap(),
+            bugs_by_slug("authn-changepw-toctou/b").unwrap(),
             [Bug::AuthnChangepwToctouB]
         );
         assert!(
-            planted("none")
+            bugs_by_slug("none")
                 .unwrap_err()
                 .starts_with("there is no planted bug \"none\"; did you mean \"")
         );

@@ -15,9 +15,9 @@ static WAS_CLOSED: AtomicBool = AtomicBool::new(false);
 // ignored.
 #[used]
 #[unsafe(link_section = ".init_array")]
-static LOOK: extern "C" fn() = look;
+static CHECK_AT_STARTUP: extern "C" fn() = check_stdout;
 
-extern "C" fn look() {
+extern "C" fn check_stdout() {
     // SAFETY: `F_GETFD` takes no pointer and has no side effects.
     let flags = unsafe { libc::fcntl(libc::STDOUT_FILENO, libc::F_GETFD) };
     WAS_CLOSED.store(flags == -1, Ordering::Relaxed);

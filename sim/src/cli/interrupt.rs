@@ -9,24 +9,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Flag that is set when the user presses Ctrl-C.
 #[derive(Clone)]
-pub(crate) struct Interrupt(Arc<AtomicBool>);
+pub(crate) struct InterruptFlag(Arc<AtomicBool>);
 
-impl Interrupt {
+impl InterruptFlag {
     /// Installs the SIGINT handlers and returns the flag that they set.
     ///
     /// # Errors
     /// Returns an error if a signal handler cannot be registered.
-    pub(crate) fn watch() -> io::Result<Interrupt> {
-        let asked = Arc::new(AtomicBool::new(false));
+    pub(crate) fn install() -> io::Result<InterruptFlag> {
+        let interrupted = Arc::new(AtomicBool::new(false));
         // The order matters. This handler runs first, so on the first signal it sees the flag unset and does not
         // terminate.
-        flag::register_conditional_default(SIGINT, Arc::clone(&asked))?;
-        flag::register(SIGINT, Arc::clone(&asked))?;
-        Ok(Interrupt(asked))
+        flag::register_conditional_default(SIGINT, Arc::clone(&interrupted))?;
+        flag::register(SIGINT, Arc::clone(&interrupted))?;
+        Ok(InterruptFlag(interrupted))
     }
 
     /// Whether the user has pressed Ctrl-C.
-    pub(crate) fn came(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

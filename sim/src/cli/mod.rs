@@ -13,10 +13,12 @@ mod progress;
 mod report_directory;
 mod results_file;
 
-use args::{Args, Command, Seeds};
+use args::{Args, Command, SeedArgs};
 use checked_args::CheckedArgs;
 use clap::Parser as _;
-use commands::{Exit, Failure, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice};
+use commands::{
+    CommandError, ExitStatus, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice,
+};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
@@ -24,61 +26,63 @@ use std::process::ExitCode;
 pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]
-    if let Some(written) = gatehouse::manual::asked_for(<Args as clap::CommandFactory>::command()) {
+    if let Some(written) =
+        gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
+    {
         return written;
     }
     let args = match Args::try_parse() {
         Ok(args) => args,
-        Err(answer) => return ExitCode::from(tell(&answer)),
+        Err(clap_error) => return ExitCode::from(print_clap_output(&clap_error)),
     };
     if closed_stdout::was_closed() {
-        return ExitCode::from(complain(&closed()));
+        return ExitCode::from(report_error(&stdout_closed_error()));
     }
     let mut out = BufWriter::new(io::stdout().lock());
-    let ended = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
-    match ended {
+    let result = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
+    match result {
         Ok(exit) => ExitCode::from(exit as u8),
-        Err(failure) => ExitCode::from(complain(&failure)),
+        Err(failure) => ExitCode::from(report_error(&failure)),
     }
 }
 
 /// Prints `failure` to stderr and returns the exit code.
-fn complain(failure: &Failure) -> u8 {
+fn report_error(failure: &CommandError) -> u8 {
     // A broken pipe means that the reader has exited, so no message is printed. The exit code is still non-zero,
     // because the unread output may have contained a violation.
-    if !matches!(failure, Failure::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
+    if !matches!(failure, CommandError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
         // A failed write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "gatehouse-sim: {failure}");
     }
-    Exit::Usage as u8
+    ExitStatus::Usage as u8
 }
 
-fn closed() -> Failure {
-    Failure::Usage("stdout is closed, so that no result could be told".to_owned())
+fn stdout_closed_error() -> CommandError {
+    CommandError::Usage("stdout is closed, so that no result could be told".to_owned())
 }
 
 /// Prints clap's own output (help and version to stdout, usage errors to stderr) and returns the exit code.
-fn tell(answer: &clap::Error) -> u8 {
-    if answer.use_stderr() {
+fn print_clap_output(clap_error: &clap::Error) -> u8 {
+    if clap_error.use_stderr() {
         // A failed write to stderr cannot be reported.
-        let _ = answer.print();
-        return Exit::Usage as u8;
+        let _ = clap_error.print();
+        return ExitStatus::Usage as u8;
     }
     if closed_stdout::was_closed() {
-        return complain(&closed());
+        return report_error(&stdout_closed_error());
     }
-    match answer.print().and_then(|()| io::stdout().flush()) {
-        Ok(()) => Exit::Expected as u8,
-        Err(error) => complain(&Failure::Io(error)),
+    match clap_error.print().and_then(|()| io::stdout().flush()) {
+        Ok(()) => ExitStatus::Expected as u8,
+        Err(error) => report_error(&CommandError::Io(error)),
     }
 }
 
-fn execute(args: Args, out: &mut impl Write) -> Result<Exit, Failure> {
-    let checked = CheckedArgs::new(&args.options()).map_err(Failure::Usage)?;
+fn execute(args: Args, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
+    let checked = CheckedArgs::new(&args.options()).map_err(CommandError::Usage)?;
     match args.command {
-        None => run::execute(&[], &Seeds::default(), &checked, out),
+        None => run::execute(&[], &SeedArgs::default(), &checked, out),
         Some(Command::Run { files, seeds, .. }) => run::execute(&files, &seeds, &checked, out),
-        Some(Command::Fuzz(session)) => fuzz::execute(&session, &checked, out),
+        Some(Command::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
         Some(Command::Replay { what, verbose, .. }) => {
             replay::execute(&what, verbose, checked, out)
         }
@@ -91,7 +95,7 @@ fn execute(args: Args, out: &mut impl Write) -> Result<Exit, Failure> {
             profile,
             ..
         }) => twice::execute(&files, profile, &seeds, &checked, out),
-        Some(Command::Bugs(hunt)) => bugs::execute(&hunt, &checked, out),
+        Some(Command::Bugs(bugs_args)) => bugs::execute(&bugs_args, &checked, out),
         Some(Command::Check {
             histories, model, ..
         }) => check::execute(&histories, model, &checked, out),

@@ -5,22 +5,22 @@ use std::path::PathBuf;
 
 /// All shared option groups. Some commands accept only a subset of them.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Options {
+pub(crate) struct CommonOptions {
     #[command(flatten)]
-    pub(crate) server: Server,
+    pub(crate) server: SimulationOptions,
     #[command(flatten)]
-    pub(crate) jobs: Jobs,
+    pub(crate) jobs: JobOptions,
     #[command(flatten)]
-    pub(crate) kept: Kept,
+    pub(crate) kept: ReportOptions,
     #[command(flatten)]
-    pub(crate) compared: Compared,
+    pub(crate) compared: DeterminismOptions,
     #[command(flatten)]
-    pub(crate) output: Output,
+    pub(crate) output: OutputOptions,
 }
 
 /// Options that select a planted bug and the checks to apply.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Server {
+pub(crate) struct SimulationOptions {
     /// Enables a planted bug: SLUG for all of its variants, or SLUG/x for one of them
     #[arg(long, value_name = "SLUG[/x]")]
     pub(crate) bug: Option<String>,
@@ -31,7 +31,7 @@ pub(crate) struct Server {
 
 /// Option for the number of parallel runs.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Jobs {
+pub(crate) struct JobOptions {
     /// Number of runs to execute in parallel [default: number of processors]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) jobs: Option<u16>,
@@ -39,7 +39,7 @@ pub(crate) struct Jobs {
 
 /// Options for the report directory and the log.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Kept {
+pub(crate) struct ReportOptions {
     /// Directory for the histories of failing runs, and of each scenario's first run [default: reports/latest]
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub(crate) struct Kept {
 
 /// Hidden options that `twice` passes to the two child processes whose runs it compares.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Compared {
+pub(crate) struct DeterminismOptions {
     /// Writes each run's trace next to its history
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,
@@ -62,15 +62,15 @@ pub(crate) struct Compared {
 
 /// Option for the output format.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Output {
+pub(crate) struct OutputOptions {
     /// Format of the results on stdout: a table, or one JSON object per line
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
 }
 
 /// Format of the results on stdout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum OutputFormat {
     /// Human-readable text.
     #[default]
     Text,

@@ -32,7 +32,7 @@ struct RunLine<'r> {
 }
 
 /// Formats a trace hash as 16 hex digits.
-pub(crate) fn hash(hash: u64) -> String {
+pub(crate) fn format_hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) 
             seed: run.seed,
             verdict: run.verdict.kind,
             property: run.verdict.property.as_deref(),
-            trace_hash: hash(run.trace_hash),
+            trace_hash: format_hash(run.trace_hash),
             ops: run.ops,
             virtual_ms: run.virtual_time.as_millis(),
             wall_ms: run.wall_time.as_millis(),
@@ -69,7 +69,7 @@ pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) 
 }
 
 /// Prints the explanation of a verdict as indented lines.
-pub(crate) fn explain(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
+pub(crate) fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
     for line in &verdict.explanation {
         writeln!(out, "    {line}")?;
     }
@@ -77,7 +77,7 @@ pub(crate) fn explain(out: &mut impl Write, verdict: &Verdict) -> io::Result<()>
 }
 
 /// Summary of one run, with the fields that the results table needs.
-pub(crate) struct Outline<'r> {
+pub(crate) struct RunSummary<'r> {
     pub(crate) scenario: &'r str,
     pub(crate) bug: Option<&'r str>,
     pub(crate) verdict: VerdictKind,
@@ -87,10 +87,10 @@ pub(crate) struct Outline<'r> {
     pub(crate) marks: &'r Marks,
 }
 
-impl<'r> Outline<'r> {
+impl<'r> RunSummary<'r> {
     /// Returns the summary of `run`.
-    pub(crate) fn of(run: &'r Run) -> Outline<'r> {
-        Outline {
+    pub(crate) fn of(run: &'r Run) -> RunSummary<'r> {
+        RunSummary {
             scenario: &run.scenario,
             bug: run.bug,
             verdict: run.verdict.kind,
@@ -104,7 +104,7 @@ impl<'r> Outline<'r> {
 
 /// Totals over the runs of one scenario and planted bug.
 #[derive(Default)]
-struct Row {
+struct ResultsRow {
     name: String,
     seeds: u64,
     verdicts: BTreeMap<&'static str, u64>,
@@ -115,32 +115,32 @@ struct Row {
 
 /// Results table of a batch of runs, with one row per scenario and planted bug.
 #[derive(Default)]
-pub(crate) struct Table {
+pub(crate) struct ResultsTable {
     /// Whether the time columns show the sum of the runs' own durations (CPU time) instead of elapsed time.
-    adds_up: bool,
-    rows: Vec<Row>,
+    shows_cpu_time: bool,
+    rows: Vec<ResultsRow>,
     marks: Marks,
     /// Number of runs whose verdict was not "ok".
     failed: u64,
 }
 
-impl Table {
+impl ResultsTable {
     /// Creates a table that sums the runs' own durations, for results from several sessions or machines.
-    pub(crate) fn of_many() -> Table {
-        Table {
-            adds_up: true,
-            ..Table::default()
+    pub(crate) fn with_cpu_time() -> ResultsTable {
+        ResultsTable {
+            shows_cpu_time: true,
+            ..ResultsTable::default()
         }
     }
 
     /// Adds a run to the table. `jobs` is the number of parallel runs, by which the run's wall time is divided.
-    pub(crate) fn add(&mut self, run: &Outline<'_>, jobs: u32) {
+    pub(crate) fn add(&mut self, run: &RunSummary<'_>, jobs: u32) {
         let bug = run.bug.map(|bug| format!(" +{bug}")).unwrap_or_default();
         let name = format!("{}{bug}", run.scenario);
         if self.rows.last().is_none_or(|row| row.name != name) {
-            self.rows.push(Row {
+            self.rows.push(ResultsRow {
                 name,
-                ..Row::default()
+                ..ResultsRow::default()
             });
         }
         let row = self
@@ -177,8 +177,8 @@ impl Table {
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Prints the table. If `whole` is set, also lists the delay windows and coverage points that no run reached.
-    pub(crate) fn print(&self, out: &mut impl Write, whole: bool) -> io::Result<()> {
+    /// Prints the table. If `show_missed` is set, also lists the delay windows and coverage points that no run reached.
+    pub(crate) fn print(&self, out: &mut impl Write, show_missed: bool) -> io::Result<()> {
         let width = self
             .rows
             .iter()
@@ -186,12 +186,12 @@ impl Table {
             .chain([8])
             .max()
             .unwrap_or(8);
-        let (real, rate) = match self.adds_up {
+        let (time_heading, rate_heading) = match self.shows_cpu_time {
             false => ("wall", "seeds/min"),
             true => ("cpu", "per cpu"),
         };
-        let verdicts: Vec<String> = self.rows.iter().map(Row::verdicts).collect();
-        let wide = verdicts
+        let verdicts: Vec<String> = self.rows.iter().map(ResultsRow::verdicts).collect();
+        let verdicts_width = verdicts
             .iter()
             .map(String::len)
             .chain([8])
@@ -199,13 +199,13 @@ impl Table {
             .unwrap_or(8);
         writeln!(
             out,
-            "{:width$}  {:>6}  {:wide$}  {:>8}  {:>10}  {:>8}  {:>9}",
-            "scenario", "seeds", "verdicts", "calls", "virtual", real, rate
+            "{:width$}  {:>6}  {:verdicts_width$}  {:>8}  {:>10}  {:>8}  {:>9}",
+            "scenario", "seeds", "verdicts", "calls", "virtual", time_heading, rate_heading
         )?;
         for (row, verdicts) in self.rows.iter().zip(&verdicts) {
             writeln!(
                 out,
-                "{:width$}  {:>6}  {verdicts:wide$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>9.0}",
+                "{:width$}  {:>6}  {verdicts:verdicts_width$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>9.0}",
                 row.name,
                 row.seeds,
                 row.ops,
@@ -214,7 +214,7 @@ impl Table {
                 per_minute(row.seeds, row.wall),
             )?;
         }
-        if !whole {
+        if !show_missed {
             return Ok(());
         }
         let missed = self.missed();
@@ -225,7 +225,7 @@ impl Table {
     }
 }
 
-impl Row {
+impl ResultsRow {
     fn verdicts(&self) -> String {
         self.verdicts
             .iter()

@@ -5,104 +5,106 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 /// Interval between progress lines when stderr is not a terminal. It shows activity without filling a log file.
-const LINE: Duration = Duration::from_secs(10);
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Progress display for a batch of runs.
-pub(crate) struct Progress {
+pub(crate) struct ProgressDisplay {
     bar: ProgressBar,
     start: Instant,
     /// Maximum number of runs in the batch.
     runs: usize,
     done: usize,
     /// Time limit after which no new run starts.
-    longest: Option<Duration>,
+    time_limit: Option<Duration>,
     /// Time of the last progress line, or `None` if no lines are printed.
-    line: Option<Instant>,
+    last_line_at: Option<Instant>,
 }
 
-impl Progress {
-    /// Starts the display for `runs` runs, `jobs` at a time, with the optional time limit `longest`. It stays silent if
+impl ProgressDisplay {
+    /// Starts the display for `runs` runs, `jobs` at a time, with the optional time limit `time_limit`. It stays silent if
     /// logging is on, because the two outputs would garble each other, and for a single run, which is too short to need
     /// it.
     pub(crate) fn new(
         runs: usize,
-        longest: Option<Duration>,
+        time_limit: Option<Duration>,
         jobs: u32,
-        beside_log: bool,
-    ) -> Progress {
-        let is_silent = beside_log || runs < 2;
+        is_logging: bool,
+    ) -> ProgressDisplay {
+        let is_silent = is_logging || runs < 2;
         let is_terminal = io::stderr().is_terminal();
         let target = if is_silent || !is_terminal {
             ProgressDrawTarget::hidden()
         } else {
             ProgressDrawTarget::stderr()
         };
-        let length = longest.map_or(runs as u64, |longest| longest.as_secs());
+        let length = time_limit.map_or(runs as u64, |time_limit| time_limit.as_secs());
         let bar = ProgressBar::with_draw_target(Some(length), target);
         let bar = match ProgressStyle::with_template("{bar:40} {msg}") {
             Ok(style) => bar.with_style(style),
             Err(_) => bar,
         };
         bar.tick();
-        let line = (!is_silent && !is_terminal).then(Instant::now);
-        if line.is_some() {
-            match longest {
-                Some(longest) => say(&format!(
+        let last_line_at = (!is_silent && !is_terminal).then(Instant::now);
+        if last_line_at.is_some() {
+            match time_limit {
+                Some(time_limit) => print_stderr(&format!(
                     "runs for {} s, {jobs} at a time",
-                    longest.as_secs()
+                    time_limit.as_secs()
                 )),
-                None => say(&format!("{runs} runs, {jobs} at a time")),
+                None => print_stderr(&format!("{runs} runs, {jobs} at a time")),
             }
         }
-        Progress {
+        ProgressDisplay {
             bar,
             start: Instant::now(),
             runs,
             done: 0,
-            longest,
-            line,
+            time_limit,
+            last_line_at,
         }
     }
 
     /// Counts one finished run. `note` supplies extra text and is called only if the display is updated.
     pub(crate) fn advance(&mut self, note: impl FnOnce() -> String) {
         self.done += 1;
-        let is_due = self.line.is_some_and(|last| last.elapsed() >= LINE);
+        let is_due = self
+            .last_line_at
+            .is_some_and(|last| last.elapsed() >= LINE_INTERVAL);
         if self.bar.is_hidden() && !is_due {
             return;
         }
         let text = format!("{}{}", self.text(), note());
-        let passed = self.longest.map(|_| self.start.elapsed().as_secs());
+        let passed = self.time_limit.map(|_| self.start.elapsed().as_secs());
         self.bar.set_position(passed.unwrap_or(self.done as u64));
         self.bar.set_message(text.clone());
         if is_due {
-            self.line = Some(Instant::now());
-            say(&text);
+            self.last_line_at = Some(Instant::now());
+            print_stderr(&text);
         }
     }
 
     fn text(&self) -> String {
-        let (done, passed) = (self.done, self.start.elapsed());
-        match self.longest {
-            Some(longest) => {
-                let left = longest.saturating_sub(passed).as_secs();
+        let (done, elapsed) = (self.done, self.start.elapsed());
+        match self.time_limit {
+            Some(time_limit) => {
+                let left = time_limit.saturating_sub(elapsed).as_secs();
                 format!("{done} runs, {left} s left")
             }
             None => {
                 let all = self.runs;
-                let each =
-                    passed.div_f64(1_f64.max(f64::from(u32::try_from(done).unwrap_or(u32::MAX))));
+                let per_run =
+                    elapsed.div_f64(1_f64.max(f64::from(u32::try_from(done).unwrap_or(u32::MAX))));
                 let to_do = u32::try_from(all.saturating_sub(done)).unwrap_or(u32::MAX);
                 format!(
                     "{done}/{all} runs, {} s left",
-                    each.saturating_mul(to_do).as_secs()
+                    per_run.saturating_mul(to_do).as_secs()
                 )
             }
         }
     }
 
     /// Hides the bar while `print` writes to the same terminal.
-    pub(crate) fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
@@ -113,6 +115,6 @@ impl Progress {
 }
 
 /// Prints a line to stderr. Write errors are ignored, because nothing depends on this output.
-pub(crate) fn say(line: &str) {
+pub(crate) fn print_stderr(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }

@@ -23,10 +23,10 @@ impl ReportDirectory {
     /// # Errors
     /// Returns an error if the directory cannot be created or written to.
     pub(crate) fn new(directory: PathBuf) -> Result<ReportDirectory, HistoryError> {
-        let trial = directory.join(format!(".trial-{}", std::process::id()));
+        let probe = directory.join(format!(".trial-{}", std::process::id()));
         std::fs::create_dir_all(&directory)
-            .and_then(|()| File::create(&trial))
-            .and_then(|_| std::fs::remove_file(&trial))
+            .and_then(|()| File::create(&probe))
+            .and_then(|_| std::fs::remove_file(&probe))
             .map_err(|cause| HistoryError::Io {
                 file: directory.clone(),
                 cause,
@@ -42,7 +42,7 @@ impl ReportDirectory {
     ///
     /// # Errors
     /// Returns an error if a file cannot be written.
-    pub(crate) fn offer(&mut self, run: &Run) -> Result<Option<PathBuf>, HistoryError> {
+    pub(crate) fn store_if_needed(&mut self, run: &Run) -> Result<Option<PathBuf>, HistoryError> {
         let first = self.seen.insert((run.scenario.clone(), run.bug));
         if !first && run.verdict.kind == VerdictKind::Ok {
             return Ok(None);
@@ -52,9 +52,9 @@ impl ReportDirectory {
             .map(|slug| format!("-{}", slug.replace('/', "-")))
             .unwrap_or_default();
         let name = format!("{}-{}{bug}", run.scenario, run.seed);
-        let path = self.free(&name);
-        if load_history(&path).is_ok_and(|stored| is_of_another_plan(&stored, &run.history)) {
-            self.set_aside(&path, &name)?;
+        let path = self.reserve_path(&name);
+        if load_history(&path).is_ok_and(|stored| is_from_different_plan(&stored, &run.history)) {
+            self.back_up(&path, &name)?;
         }
         save_history(&path, &run.history)?;
         if !run.trace.is_empty() {
@@ -66,16 +66,16 @@ impl ReportDirectory {
     }
 
     /// Copies the history that an earlier command stored at `path`, and its plan, to the next free numbered name.
-    fn set_aside(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
+    fn back_up(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
-        let aside = paths
+        let backup = paths
             .find(|path| !path.exists())
             .expect("there is always another number");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
             // The plan is copied, not moved, because the user may have edited this very file and be running it.
             if file.exists() {
-                std::fs::copy(&file, aside.with_extension(extension))
+                std::fs::copy(&file, backup.with_extension(extension))
                     .map_err(|cause| HistoryError::Io { file, cause })?;
             }
         }
@@ -84,7 +84,7 @@ impl ReportDirectory {
 
     /// Reserves the path for the next history called `name`. A number is added if this batch has used the name, so that
     /// two plans of the same name get separate files.
-    fn free(&mut self, name: &str) -> PathBuf {
+    fn reserve_path(&mut self, name: &str) -> PathBuf {
         let names = (2..).map(|number| format!("{name}.{number}"));
         let names = std::iter::once(name.to_owned()).chain(names);
         let mut paths = names.map(|name| self.directory.join(format!("{name}.jsonl")));
@@ -98,12 +98,12 @@ impl ReportDirectory {
     ///
     /// # Errors
     /// Returns an error if a file cannot be written.
-    pub(crate) fn offer_with_plan(
+    pub(crate) fn store_with_plan(
         &mut self,
         run: &Run,
         plan: &Plan,
     ) -> Result<PathBuf, HistoryError> {
-        let history = self.offer(run)?;
+        let history = self.store_if_needed(run)?;
         let history = history.expect("the history of a failing run is always kept");
         write_plan(&history, plan)
     }
@@ -112,7 +112,7 @@ impl ReportDirectory {
 /// Whether two histories of the same name and seed come from different plans. Build, plan and seed determine a run, so
 /// different events at the same commit imply a different plan. Raft messages are ignored, because not every command
 /// records them.
-fn is_of_another_plan(stored: &History, new: &History) -> bool {
+fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history
             .events
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_command_replaces_the_history_of_the_same_plan_only() {
+    fn history_of_a_different_plan_is_backed_up_before_overwriting() {
         let directory = tempfile::TempDir::new().unwrap();
         for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
             let text = format!(
@@ -151,7 +151,7 @@ mod tests {
             let mut reports = ReportDirectory::new(directory.path().to_owned()).unwrap();
             assert!(
                 reports
-                    .offer(&run)
+                    .store_if_needed(&run)
                     .unwrap()
                     .unwrap()
                     .ends_with("mine-1.jsonl")
@@ -161,11 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn two_plans_of_one_name_keep_a_history_each() {
+    fn plans_with_the_same_name_get_separate_history_files() {
         let directory = tempfile::TempDir::new().unwrap();
         let mut reports = ReportDirectory::new(directory.path().to_owned()).unwrap();
         let names = ["mine-1", "mine-1", "mine-2", "mine-1"].map(|name| {
-            let path = reports.free(name);
+            let path = reports.reserve_path(name);
             path.file_name().unwrap().to_str().unwrap().to_owned()
         });
         assert_eq!(

@@ -1,8 +1,8 @@
 //! The results file of a fuzz session, in the report directory. It has one JSON line per run, in seed order, so that an
 //! interrupted session can be resumed.
 
-use super::file_error::at;
-use super::output::{Outline, json_run};
+use super::file_error::with_path;
+use super::output::{RunSummary, json_run};
 use gatehouse_judge::marks::{self, Marks};
 use gatehouse_judge::record::{Event, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -19,7 +19,7 @@ pub(crate) struct ResultsFile(File);
 
 /// Result of an earlier run, as read from a results file or rebuilt from its history.
 #[derive(Debug, Deserialize)]
-pub(crate) struct PastRun {
+pub(crate) struct StoredRunResult {
     pub(crate) scenario: String,
     pub(crate) seed: u64,
     #[serde(default)]
@@ -40,20 +40,24 @@ pub(crate) struct PastRun {
     commit: Option<String>,
 }
 
-impl PastRun {
-    /// Builds the result from the history stored in `file` and its recomputed verdict `judged`.
-    pub(crate) fn count(history: &History, judged: Verdict, file: PathBuf) -> PastRun {
+impl StoredRunResult {
+    /// Builds the result from the history stored in `file` and its recomputed verdict `verdict`.
+    pub(crate) fn from_history(
+        history: &History,
+        verdict: Verdict,
+        file: PathBuf,
+    ) -> StoredRunResult {
         let header = &history.header;
         let is_call = |event: &&Event| matches!(event.what, What::Invoke { .. });
-        PastRun {
+        StoredRunResult {
             scenario: header.scenario.clone(),
             seed: header.seed,
             bug: header.bug.clone(),
-            verdict: judged.kind,
-            property: judged.property,
-            sentence: judged.sentence,
-            calls: judged.calls,
-            explanation: judged.explanation,
+            verdict: verdict.kind,
+            property: verdict.property,
+            sentence: verdict.sentence,
+            calls: verdict.calls,
+            explanation: verdict.explanation,
             history: Some(file),
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
@@ -80,8 +84,8 @@ impl PastRun {
     }
 
     /// Returns the run's summary for the results table.
-    pub(crate) fn outline(&self) -> Outline<'_> {
-        Outline {
+    pub(crate) fn summary(&self) -> RunSummary<'_> {
+        RunSummary {
             scenario: &self.scenario,
             bug: self.bug.as_deref(),
             verdict: self.verdict,
@@ -99,12 +103,12 @@ impl ResultsFile {
     ///
     /// # Errors
     /// Returns an error on an I/O failure, or if another session has locked the file.
-    pub(crate) fn begin(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
-        let mut file = locked(path)?;
-        let older = set_aside(path, &mut file)?;
-        file.set_len(0).map_err(at(path))?;
-        file.rewind().map_err(at(path))?;
-        Ok((ResultsFile(file), older))
+    pub(crate) fn create(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
+        let mut file = open_locked(path)?;
+        let backup = back_up(path, &mut file)?;
+        file.set_len(0).map_err(with_path(path))?;
+        file.rewind().map_err(with_path(path))?;
+        Ok((ResultsFile(file), backup))
     }
 
     /// Opens the results file for appending, creating it if necessary, and returns the runs in it. An incomplete last
@@ -112,11 +116,11 @@ impl ResultsFile {
     ///
     /// # Errors
     /// Returns an error on an I/O failure, if another session has locked the file, or if a line is not a valid run.
-    pub(crate) fn go_on(path: &Path) -> io::Result<(ResultsFile, Vec<PastRun>)> {
-        let mut file = locked(path)?;
-        let (runs, whole) = read(path, &file)?;
-        file.set_len(whole)?;
-        file.seek(SeekFrom::Start(whole))?;
+    pub(crate) fn resume(path: &Path) -> io::Result<(ResultsFile, Vec<StoredRunResult>)> {
+        let mut file = open_locked(path)?;
+        let (runs, complete_len) = read(path, &file)?;
+        file.set_len(complete_len)?;
+        file.seek(SeekFrom::Start(complete_len))?;
         Ok((ResultsFile(file), runs))
     }
 
@@ -124,7 +128,7 @@ impl ResultsFile {
     ///
     /// # Errors
     /// Returns an error on an I/O failure, or if a line is not a valid run.
-    pub(crate) fn read(path: &Path) -> io::Result<Vec<PastRun>> {
+    pub(crate) fn read(path: &Path) -> io::Result<Vec<StoredRunResult>> {
         Ok(read(path, &File::open(path)?)?.0)
     }
 
@@ -141,8 +145,8 @@ impl ResultsFile {
 
 /// Sorts `runs` and removes duplicates, which have the same scenario, seed and commit. If the duplicates disagree, a
 /// failing one is kept.
-pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
-    let is_ok = |run: &PastRun| run.verdict == VerdictKind::Ok;
+pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
+    let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
     runs.sort_by(|one, other| {
         let one = (&one.scenario, one.seed, &one.commit, is_ok(one));
         one.cmp(&(&other.scenario, other.seed, &other.commit, is_ok(other)))
@@ -153,43 +157,43 @@ pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
 }
 
 /// Opens or creates the file and takes an exclusive lock on it.
-fn locked(path: &Path) -> io::Result<File> {
+fn open_locked(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let options = options.read(true).write(true).create(true).truncate(false);
-    let file = options.open(path).map_err(at(path))?;
+    let file = options.open(path).map_err(with_path(path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(at(path)(error)),
+        Err(TryLockError::Error(error)) => Err(with_path(path)(error)),
         Err(TryLockError::WouldBlock) => {
             let problem = io::Error::other("another session writes its results there");
-            Err(at(path)(problem))
+            Err(with_path(path)(problem))
         }
     }
 }
 
 /// Copies the file's contents, if any, to the next free numbered name and returns that path. The file cannot be renamed
 /// instead, because it holds the lock.
-fn set_aside(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
-    if file.metadata().map_err(at(path))?.len() == 0 {
+fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
+    if file.metadata().map_err(with_path(path))?.len() == 0 {
         return Ok(None);
     }
     let mut number = 1;
     loop {
-        let older = path.with_extension(format!("jsonl.{number}"));
-        match File::create_new(&older) {
+        let backup = path.with_extension(format!("jsonl.{number}"));
+        match File::create_new(&backup) {
             Ok(mut copy) => {
-                io::copy(file, &mut copy).map_err(at(&older))?;
-                return Ok(Some(older));
+                io::copy(file, &mut copy).map_err(with_path(&backup))?;
+                return Ok(Some(backup));
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(at(&older)(error)),
+            Err(error) => return Err(with_path(&backup)(error)),
         }
     }
 }
 
 /// Returns the runs in a results file, and the length in bytes of its complete lines.
-fn read(path: &Path, file: &File) -> io::Result<(Vec<PastRun>, u64)> {
-    let (mut runs, mut whole, mut number) = (Vec::new(), 0, 0);
+fn read(path: &Path, file: &File) -> io::Result<(Vec<StoredRunResult>, u64)> {
+    let (mut runs, mut complete_len, mut number) = (Vec::new(), 0, 0);
     let mut lines = BufReader::new(file);
     let mut line = Vec::new();
     while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
@@ -197,15 +201,15 @@ fn read(path: &Path, file: &File) -> io::Result<(Vec<PastRun>, u64)> {
         // Skip empty lines, which editing by hand can leave behind.
         if !line.trim_ascii().is_empty() {
             let run = serde_json::from_slice(&line).map_err(|error| {
-                let place = format!("{}:{number}: {error}", path.display());
-                io::Error::new(io::ErrorKind::InvalidData, place)
+                let message = format!("{}:{number}: {error}", path.display());
+                io::Error::new(io::ErrorKind::InvalidData, message)
             })?;
             runs.push(run);
         }
-        whole += line.len() as u64;
+        complete_len += line.len() as u64;
         line.clear();
     }
-    Ok((runs, whole))
+    Ok((runs, complete_len))
 }
 
 #[cfg(test)]
@@ -221,62 +225,62 @@ mod tests {
     }
 
     #[test]
-    fn a_session_goes_on_after_its_last_whole_line() {
+    fn resume_truncates_an_incomplete_last_line() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
         let line = |seed| line(seed, "ok", "");
         std::fs::write(&path, format!("{}\n{}{}", line(1), line(2), &line(3)[..20])).unwrap();
-        let (mut file, runs) = ResultsFile::go_on(&path).unwrap();
+        let (mut file, runs) = ResultsFile::resume(&path).unwrap();
         assert_eq!(runs.iter().map(|run| run.seed).collect::<Vec<_>>(), [1, 2]);
         file.0.write_all(line(3).as_bytes()).unwrap();
         drop(file);
-        let (_, runs) = ResultsFile::go_on(&path).unwrap();
+        let (_, runs) = ResultsFile::resume(&path).unwrap();
         assert_eq!(runs.len(), 3);
         std::fs::write(&path, "no run\n").unwrap();
-        let error = ResultsFile::go_on(&path).err().unwrap();
+        let error = ResultsFile::resume(&path).err().unwrap();
         assert!(error.to_string().contains("runs.jsonl:1: "), "{error}");
     }
 
     #[test]
-    fn two_sessions_do_not_write_to_one_file() {
+    fn locked_results_file_rejects_a_second_session() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
-        let first = ResultsFile::begin(&path).unwrap();
-        let refused = [
-            ResultsFile::begin(&path).err().unwrap(),
-            ResultsFile::go_on(&path).err().unwrap(),
+        let first = ResultsFile::create(&path).unwrap();
+        let errors = [
+            ResultsFile::create(&path).err().unwrap(),
+            ResultsFile::resume(&path).err().unwrap(),
         ];
-        for error in refused {
-            let said = error.to_string();
+        for error in errors {
+            let message = error.to_string();
             assert!(
-                said.ends_with("runs.jsonl: another session writes its results there"),
-                "{said}"
+                message.ends_with("runs.jsonl: another session writes its results there"),
+                "{message}"
             );
         }
         drop(first);
-        ResultsFile::begin(&path).unwrap();
+        ResultsFile::create(&path).unwrap();
     }
 
     #[test]
-    fn a_new_session_keeps_the_results_of_earlier_ones() {
+    fn new_session_backs_up_earlier_results() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {
             std::fs::write(&path, line(seed, "ok", "")).unwrap();
-            let (_, older) = ResultsFile::begin(&path).unwrap();
-            let older = older.unwrap();
+            let (_, backup) = ResultsFile::create(&path).unwrap();
+            let backup = backup.unwrap();
             assert_eq!(
-                older,
+                backup,
                 directory.path().join(format!("fuzz.runs.jsonl.{seed}"))
             );
-            assert_eq!(ResultsFile::read(&older).unwrap()[0].seed, seed);
+            assert_eq!(ResultsFile::read(&backup).unwrap()[0].seed, seed);
             assert!(ResultsFile::read(&path).unwrap().is_empty());
         }
-        assert_eq!(ResultsFile::begin(&path).unwrap().1, None);
+        assert_eq!(ResultsFile::create(&path).unwrap().1, None);
     }
 
     #[test]
-    fn a_run_that_two_sessions_made_counts_once() {
+    fn duplicate_runs_are_counted_once_and_failures_are_kept() {
         let (old, new) = (",\"commit\":\"a\"", ",\"commit\":\"b\"");
         let lines = [
             line(2, "ok", new),
@@ -285,11 +289,11 @@ mod tests {
             line(2, "ok", old),
             line(1, "ok", new),
         ];
-        let mut runs: Vec<PastRun> = lines
+        let mut runs: Vec<StoredRunResult> = lines
             .iter()
             .map(|line| serde_json::from_str(line).unwrap())
             .collect();
-        each_once(&mut runs);
+        deduplicate(&mut runs);
         let left: Vec<_> = runs.iter().map(|run| (run.seed, run.verdict)).collect();
         assert_eq!(
             left,

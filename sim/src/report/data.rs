@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Data of one run for the HTML report. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
-pub(super) struct Data {
+pub(super) struct ReportData {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -21,9 +21,9 @@ pub(super) struct Data {
     /// Numbers of the calls that the verdict refers to.
     named: Vec<u64>,
     again: Vec<String>,
-    pub(super) calls: Vec<Call>,
-    members: Vec<Member>,
-    entries: Vec<Entry>,
+    pub(super) calls: Vec<ReportCall>,
+    members: Vec<MemberTimeline>,
+    entries: Vec<ReportLogEntry>,
     pub(super) faults: Vec<(u64, String)>,
     marks: Marks,
     /// Raft messages between members, or `None` if the history does not record them.
@@ -33,7 +33,7 @@ pub(super) struct Data {
 
 /// One client call, as shown in the report.
 #[derive(Serialize)]
-pub(super) struct Call {
+pub(super) struct ReportCall {
     pub(super) number: u64,
     pub(super) client: String,
     pub(super) member: u64,
@@ -52,7 +52,7 @@ pub(super) struct Call {
 
 /// Changes of one member's state and leadership over time.
 #[derive(Default, Serialize)]
-struct Member {
+struct MemberTimeline {
     /// Time, applied index and auth revision (0 while auth is off) at each change of state.
     states: Vec<(u64, u64, u64)>,
     /// Time, whether the member is the leader, and the term at each change of role.
@@ -61,7 +61,7 @@ struct Member {
 
 /// One raft log entry and its outcome, as shown in the report.
 #[derive(Serialize)]
-struct Entry {
+struct ReportLogEntry {
     index: u64,
     term: u64,
     call: Option<u64>,
@@ -75,26 +75,26 @@ struct Entry {
     others: Vec<(u64, String)>,
 }
 
-impl Data {
-    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> Data {
+impl ReportData {
+    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> ReportData {
         let header = &history.header;
-        let mut reading = Reading::default();
-        reading.members.resize_with(
+        let mut builder = ReportDataBuilder::default();
+        builder.members.resize_with(
             usize::try_from(header.members).unwrap_or(0),
-            Member::default,
+            MemberTimeline::default,
         );
         for event in &history.events {
-            reading.take(event.at_us, &event.what);
+            builder.add_event(event.at_us, &event.what);
         }
-        let Reading {
+        let ReportDataBuilder {
             calls,
             members,
             entries,
             faults,
             messages,
             ..
-        } = reading;
-        Data {
+        } = builder;
+        ReportData {
             scenario: header.scenario.clone(),
             seed: header.seed,
             bug: header.bug.clone(),
@@ -116,20 +116,20 @@ impl Data {
     }
 }
 
-impl Call {
+impl ReportCall {
     /// Returns the pending call that an `Invoke` event starts, or `None` for any other event.
-    fn begun(at: u64, what: &What) -> Option<Call> {
+    fn from_invoke(at: u64, event: &What) -> Option<ReportCall> {
         let What::Invoke {
             call,
             client,
             member,
             token,
             op,
-        } = what
+        } = event
         else {
             return None;
         };
-        Some(Call {
+        Some(ReportCall {
             number: *call,
             client: client.to_string(),
             member: *member,
@@ -146,20 +146,20 @@ impl Call {
 
 /// Accumulates the report's data while the events of a history are read.
 #[derive(Default)]
-struct Reading {
-    calls: Vec<Call>,
+struct ReportDataBuilder {
+    calls: Vec<ReportCall>,
     /// Call numbers by the request ID of their log entry.
-    proposed: BTreeMap<u64, u64>,
-    members: Vec<Member>,
-    entries: BTreeMap<u64, Entry>,
+    calls_by_request_id: BTreeMap<u64, u64>,
+    members: Vec<MemberTimeline>,
+    entries: BTreeMap<u64, ReportLogEntry>,
     faults: Vec<(u64, String)>,
     messages: Option<Vec<Messages>>,
 }
 
-impl Reading {
-    fn take(&mut self, at: u64, what: &What) {
-        match what {
-            What::Invoke { .. } => self.calls.extend(Call::begun(at, what)),
+impl ReportDataBuilder {
+    fn add_event(&mut self, at: u64, event: &What) {
+        match event {
+            What::Invoke { .. } => self.calls.extend(ReportCall::from_invoke(at, event)),
             What::Return { call, outcome } => {
                 if let Some(call) = self.call(*call) {
                     call.to = Some(at);
@@ -174,21 +174,21 @@ impl Reading {
             What::Proposed {
                 call, request_id, ..
             } => {
-                self.proposed.insert(*request_id, *call);
+                self.calls_by_request_id.insert(*request_id, *call);
             }
             What::Served { call, index, .. } => {
                 if let Some(call) = self.call(*call) {
                     call.index.get_or_insert(*index);
                 }
             }
-            What::Applied(applied) => self.applied(at, applied),
+            What::Applied(applied) => self.add_applied(at, applied),
             What::Installed(state) => {
                 let revision = if state.auth_enabled {
                     state.auth_revision
                 } else {
                     0
                 };
-                self.state(at, state.member, state.index, revision);
+                self.add_state(at, state.member, state.index, revision);
                 self.faults.push((
                     at,
                     format!(
@@ -210,7 +210,7 @@ impl Reading {
                     member.leads.push((at, *leader, *term));
                 }
             }
-            What::Fault { what } => self.fault(at, what),
+            What::Fault { what: event } => self.add_fault(at, event),
             What::Healed => self.faults.push((at, "everything is healed".to_owned())),
             What::Over { failure } => {
                 let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
@@ -224,56 +224,59 @@ impl Reading {
         }
     }
 
-    fn fault(&mut self, at: u64, what: &str) {
+    fn add_fault(&mut self, at: u64, description: &str) {
         // A killed member cannot report that it lost its leadership, so the loss is recorded here.
-        let killed = what
+        let killed = description
             .strip_prefix("kill n")
             .and_then(|number| number.parse().ok());
         if let Some(member) = killed.and_then(|number| self.member(number)) {
             member.leads.push((at, false, 0));
         }
-        self.faults.push((at, what.to_owned()));
+        self.faults.push((at, description.to_owned()));
     }
 
-    fn call(&mut self, number: u64) -> Option<&mut Call> {
+    fn call(&mut self, number: u64) -> Option<&mut ReportCall> {
         // Calls are numbered in the order in which they start, so the list is sorted.
-        let place = self.calls.binary_search_by_key(&number, |call| call.number);
-        self.calls.get_mut(place.ok()?)
+        let position = self.calls.binary_search_by_key(&number, |call| call.number);
+        self.calls.get_mut(position.ok()?)
     }
 
-    fn member(&mut self, number: u64) -> Option<&mut Member> {
-        let place = usize::try_from(number.checked_sub(1)?).ok()?;
-        self.members.get_mut(place)
+    fn member(&mut self, number: u64) -> Option<&mut MemberTimeline> {
+        let position = usize::try_from(number.checked_sub(1)?).ok()?;
+        self.members.get_mut(position)
     }
 
-    fn state(&mut self, at: u64, member: u64, index: u64, revision: u64) {
+    fn add_state(&mut self, at: u64, member: u64, index: u64, revision: u64) {
         if let Some(member) = self.member(member) {
             member.states.push((at, index, revision));
         }
     }
 
-    fn applied(&mut self, at: u64, applied: &Applied) {
+    fn add_applied(&mut self, at: u64, applied: &Applied) {
         let revision = if applied.auth_enabled {
             applied.auth_revision
         } else {
             0
         };
-        self.state(at, applied.member, applied.index, revision);
-        let number = self.proposed.get(&applied.request_id).copied();
+        self.add_state(at, applied.member, applied.index, revision);
+        let number = self.calls_by_request_id.get(&applied.request_id).copied();
         if let Some(call) = number.and_then(|number| self.call(number)) {
             call.index = Some(applied.index);
         }
-        let entry = self.entries.entry(applied.index).or_insert_with(|| Entry {
-            index: applied.index,
-            term: applied.term,
-            call: number,
-            kind: applied.kind.to_string(),
-            user: applied.user.to_string(),
-            header: applied.header_auth_revision,
-            revision: applied.auth_revision,
-            decision: applied.decision.to_string(),
-            others: Vec::new(),
-        });
+        let entry = self
+            .entries
+            .entry(applied.index)
+            .or_insert_with(|| ReportLogEntry {
+                index: applied.index,
+                term: applied.term,
+                call: number,
+                kind: applied.kind.to_string(),
+                user: applied.user.to_string(),
+                header: applied.header_auth_revision,
+                revision: applied.auth_revision,
+                decision: applied.decision.to_string(),
+                others: Vec::new(),
+            });
         if *entry.decision != *applied.decision {
             entry
                 .others

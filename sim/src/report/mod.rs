@@ -7,40 +7,40 @@ mod story;
 #[cfg(test)]
 mod tests;
 
-use data::Data;
+use data::ReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use story::Step;
+use story::KeyEvent;
 
-/// HTML template of the report. The run's data replaces [`PLACE`], and the script of the message view replaces
-/// `MESSAGES_PLACE`.
-const PAGE: &str = include_str!("page.html");
-const PLACE: &str = "{{data}}";
-const MESSAGES: &str = include_str!("messages.js");
-const MESSAGES_PLACE: &str = "{{messages}}";
+/// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`], and the script of the message view replaces
+/// `MESSAGES_PLACEHOLDER`.
+const PAGE_TEMPLATE: &str = include_str!("page.html");
+const DATA_PLACEHOLDER: &str = "{{data}}";
+const MESSAGES_SCRIPT: &str = include_str!("messages.js");
+const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
 
 /// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
-struct Content<'p> {
+struct PageContent<'p> {
     #[serde(flatten)]
-    data: Data,
-    story: Vec<Step>,
+    data: ReportData,
+    story: Vec<KeyEvent>,
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
 }
 
-impl<'p> Content<'p> {
+impl<'p> PageContent<'p> {
     fn of(
         history: &History,
         verdict: &Verdict,
         again: &[String],
         plan: Option<&'p str>,
-    ) -> Content<'p> {
-        let data = Data::of(history, verdict, again);
-        let story = story::of(&data, &verdict.calls);
-        Content { data, story, plan }
+    ) -> PageContent<'p> {
+        let data = ReportData::of(history, verdict, again);
+        let story = story::key_events(&data, &verdict.calls);
+        PageContent { data, story, plan }
     }
 }
 
@@ -56,16 +56,16 @@ pub fn page_with_plan(
     again: &[String],
     plan: Option<&str>,
 ) -> String {
-    let content = Content::of(history, verdict, again, plan);
+    let content = PageContent::of(history, verdict, again, plan);
     let data = serde_json::to_string(&content).expect("it holds nothing that JSON lacks");
-    let page = PAGE.replacen(MESSAGES_PLACE, MESSAGES, 1);
+    let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
     // Escape `<`, so that a value containing `</script>` cannot end the data element.
-    page.replacen(PLACE, &data.replace('<', "\\u003c"), 1)
+    page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
 }
 
 /// Returns a summary of the run's key events, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
-    let content = Content::of(history, verdict, &[], None);
-    let line = |step: &Step| format!("{:>9}  {}", step.at, step.what);
+    let content = PageContent::of(history, verdict, &[], None);
+    let line = |step: &KeyEvent| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
 }

@@ -1,6 +1,6 @@
 //! Selects the key events of a run (its "story") for the report, at most twelve of them.
 
-use super::data::{Call, Data};
+use super::data::{ReportCall, ReportData};
 use gatehouse_judge::words;
 use serde::Serialize;
 
@@ -8,11 +8,11 @@ use serde::Serialize;
 const STEPS_MAX: usize = 12;
 
 /// Maximum number of events of each kind (faults, auth changes, writes) in the summary of a long run.
-const EACH_MAX: usize = 3;
+const STEPS_PER_KIND_MAX: usize = 3;
 
 /// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
-pub(super) struct Step {
+pub(super) struct KeyEvent {
     /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
@@ -22,20 +22,22 @@ pub(super) struct Step {
 
 /// Returns the key events in time order: the calls that the verdict names, and the latest faults, auth changes and
 /// writes before those calls ended. Other calls are included if there are few of them.
-pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
-    let (blamed, mut others): (Vec<&Call>, Vec<&Call>) = data
+pub(super) fn key_events(data: &ReportData, named: &[u64]) -> Vec<KeyEvent> {
+    let (verdict_calls, mut others): (Vec<&ReportCall>, Vec<&ReportCall>) = data
         .calls
         .iter()
         .partition(|call| named.contains(&call.number));
-    let ends = blamed.iter().map(|call| call.to.unwrap_or(call.from));
+    let ends = verdict_calls
+        .iter()
+        .map(|call| call.to.unwrap_or(call.from));
     let last = ends.max().unwrap_or(u64::MAX);
-    others.retain(|call| call.from <= last && is_planned(call));
+    others.retain(|call| call.from <= last && is_from_plan_client(call));
     // A verdict that names no call is about a member, so only that member's faults are shown.
     let member = data
         .sentence
         .split(' ')
         .next()
-        .filter(|word| blamed.is_empty() && is_member(word));
+        .filter(|word| verdict_calls.is_empty() && is_member(word));
     let faults = data.faults.iter().filter(|(at, what)| {
         // The initial start of a member is not of interest.
         *at <= last
@@ -43,27 +45,32 @@ pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
             && member.is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
-        let step = Step {
+        let step = KeyEvent {
             at: words::seconds(*at),
             what: what.clone(),
             named: *what == data.sentence,
         };
         (*at, step)
     });
-    let mut steps: Vec<(u64, Step)> = blamed.iter().map(|call| step(call, true)).collect();
-    steps.extend(faults.by_ref().take(if blamed.is_empty() {
+    let mut steps: Vec<(u64, KeyEvent)> = verdict_calls
+        .iter()
+        .map(|call| call_event(call, true))
+        .collect();
+    steps.extend(faults.by_ref().take(if verdict_calls.is_empty() {
         STEPS_MAX
     } else {
-        EACH_MAX
+        STEPS_PER_KIND_MAX
     }));
     others.reverse();
-    for matters in [changes_auth, changes_keys] {
-        let closest = others.extract_if(.., |call| matters(call)).take(EACH_MAX);
-        steps.extend(closest.map(|call| step(call, false)));
+    for is_relevant in [changes_auth, changes_keys] {
+        let closest = others
+            .extract_if(.., |call| is_relevant(call))
+            .take(STEPS_PER_KIND_MAX);
+        steps.extend(closest.map(|call| call_event(call, false)));
     }
     // A small plan, such as a minimised one, is shown in full.
     if others.len() <= STEPS_MAX {
-        steps.extend(others.iter().map(|call| step(call, false)));
+        steps.extend(others.iter().map(|call| call_event(call, false)));
         steps.extend(faults);
     }
     steps.truncate(STEPS_MAX);
@@ -78,12 +85,12 @@ fn is_member(word: &str) -> bool {
 
 /// Whether the call was made by a client of the plan, and not by the setup, the final liveness check, or a member
 /// acting for a lock waiter.
-fn is_planned(call: &Call) -> bool {
+fn is_from_plan_client(call: &ReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }
 
 /// Whether the call is a successful write.
-fn changes_keys(call: &Call) -> bool {
+fn changes_keys(call: &ReportCall) -> bool {
     let kinds = [
         "put",
         "delete",
@@ -97,7 +104,7 @@ fn changes_keys(call: &Call) -> bool {
 }
 
 /// Whether the call is a successful auth change.
-fn changes_auth(call: &Call) -> bool {
+fn changes_auth(call: &ReportCall) -> bool {
     let kinds = ["user-", "role-", "grant-", "revoke-", "change-", "auth-"];
     let reads = [
         "user-get",
@@ -111,7 +118,7 @@ fn changes_auth(call: &Call) -> bool {
         && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
-fn step(call: &Call, named: bool) -> (u64, Step) {
+fn call_event(call: &ReportCall, named: bool) -> (u64, KeyEvent) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
@@ -125,5 +132,5 @@ fn step(call: &Call, named: bool) -> (u64, Step) {
         call.outcome
     );
     let at = words::seconds(call.from);
-    (call.from, Step { at, what, named })
+    (call.from, KeyEvent { at, what, named })
 }

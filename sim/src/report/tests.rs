@@ -20,12 +20,12 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::Run) {
 }
 
 #[test]
-fn a_page_is_one_file_with_everything_in_it() {
+fn page_is_self_contained_and_embeds_the_run_data() {
     let scenario = scenarios::named("login-vs-change-password").unwrap();
     let (page, run) = page_of(Bug::AuthnChangepwToctouA, &scenario.plan);
-    assert!(!page.contains(PLACE));
-    for elsewhere in ["http://", "https://", "src=", "@import"] {
-        assert!(!page.contains(elsewhere), "{elsewhere}");
+    assert!(!page.contains(DATA_PLACEHOLDER));
+    for external_reference in ["http://", "https://", "src=", "@import"] {
+        assert!(!page.contains(external_reference), "{external_reference}");
     }
     let start =
         page.find("type=\"application/json\">").unwrap() + "type=\"application/json\">".len();
@@ -48,7 +48,7 @@ fn a_page_is_one_file_with_everything_in_it() {
 }
 
 #[test]
-fn a_history_without_messages_has_its_page() {
+fn page_is_built_for_history_without_messages() {
     let bytes = include_bytes!("../../judge/src/history_file/testdata/short.jsonl");
     let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
@@ -57,7 +57,7 @@ fn a_history_without_messages_has_its_page() {
 }
 
 #[test]
-fn what_a_client_wrote_stays_data() {
+fn html_in_client_data_is_escaped() {
     let text = r#"
 version = 1
 name = "t"
@@ -72,7 +72,7 @@ steps = [{ do = "put", key = "</script><b>", value = "1" }]
 }
 
 #[test]
-fn a_story_has_the_cause_of_the_failure() {
+fn key_events_include_the_cause_of_the_failure() {
     for (scenario, bug, cause) in [
         // In the first two cases, the cause occurs while the failing call is in flight.
         (

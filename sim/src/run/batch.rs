@@ -10,7 +10,7 @@ use std::sync::{Arc, mpsc};
 
 /// Plan, seed and options of one run in a batch.
 #[derive(Clone)]
-pub struct Work {
+pub struct RunSpec {
     /// Scenario or generated plan to run.
     pub plan: Arc<Plan>,
     /// Seed from which all random choices of the run are derived.
@@ -20,14 +20,14 @@ pub struct Work {
 }
 
 /// Executes the runs in `work`, `jobs` at a time, and passes the results to `each` in order until it returns `Break`.
-pub fn run_all(work: &[Work], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
+pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }
 
 /// Executes `count` runs like `run_all`, but creates each one on demand by calling `work` with its index.
 pub fn run_each(
     count: usize,
-    work: impl Fn(usize) -> Work + Sync,
+    work: impl Fn(usize) -> RunSpec + Sync,
     jobs: usize,
     mut each: impl FnMut(Run) -> ControlFlow<()>,
 ) {
@@ -45,8 +45,8 @@ pub fn run_each(
                     if number >= count {
                         break;
                     }
-                    let one = work(number);
-                    let result = run(&one.plan, one.seed, &one.options);
+                    let spec = work(number);
+                    let result = run(&spec.plan, spec.seed, &spec.options);
                     if done.send((number, result)).is_err() {
                         break;
                     }
@@ -55,12 +55,12 @@ pub fn run_each(
         }
         drop(done);
         let mut waiting = BTreeMap::new();
-        let mut due = 0;
+        let mut next_to_deliver = 0;
         // The loop owns the receiver, so an early return drops it and unblocks workers that are waiting to send.
         for (number, result) in results {
             waiting.insert(number, result);
-            while let Some(result) = waiting.remove(&due) {
-                due += 1;
+            while let Some(result) = waiting.remove(&next_to_deliver) {
+                next_to_deliver += 1;
                 if each(result).is_break() {
                     stop.store(true, Ordering::Relaxed);
                     return;

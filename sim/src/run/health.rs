@@ -19,7 +19,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     if !plan.is_healthy() {
         return None;
     }
-    let mut open = BTreeMap::new();
+    let mut pending = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
     // The cluster counts as formed once any member has served a client call.
     let mut has_served = BTreeSet::new();
@@ -33,21 +33,21 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 op,
                 ..
             } if plan.clients.iter().any(|planned| planned.is_called(client)) => {
-                open.insert(*call, (*member, &**op));
+                pending.insert(*call, (*member, &**op));
                 if matches!(**op, Op::Compact { .. } | Op::Defragment {}) {
                     maintenance = Some((*call, &**op));
                 }
                 if matches!(**op, Op::Defragment {}) {
                     // `docs/server.md`: "The member serves nobody meanwhile, so move the leadership away first".
                     defragmented.insert(*member);
-                    let majority_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
-                    if leader == Some(*member) || !majority_left {
+                    let quorum_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
+                    if leader == Some(*member) || !quorum_left {
                         return None;
                     }
                 }
             }
             What::Return { call, outcome } => {
-                let Some((member, op)) = open.remove(call) else {
+                let Some((member, op)) = pending.remove(call) else {
                     continue;
                 };
                 if matches!(outcome, Outcome::Ok(_)) {
@@ -65,16 +65,16 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
             }
             What::Role {
                 member,
-                leader: leads,
+                leader: is_leader,
                 ..
             } => {
                 if let Some(former) = leader.filter(|_| !has_served.is_empty()) {
-                    return Some(lost_leader(former, *at_us, maintenance));
+                    return Some(leadership_loss_verdict(former, *at_us, maintenance));
                 }
-                leader = if *leads {
+                leader = if *is_leader {
                     Some(*member)
                 } else {
-                    leader.filter(|it| it != member)
+                    leader.filter(|current| current != member)
                 };
             }
             _ => {}
@@ -91,7 +91,7 @@ fn is_unanswered(outcome: &Outcome) -> bool {
     }
 }
 
-fn lost_leader(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
+fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
     let ms = at_us / 1_000;
     let lost = format!("nothing has failed, yet n{leader} lost its leadership at {ms} ms");
     match maintenance {

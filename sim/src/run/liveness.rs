@@ -1,6 +1,6 @@
 //! The liveness check, which runs after all faults are healed and verifies that the cluster makes progress again.
 //!
-//! On every voter, a fresh login and a permitted write must succeed within [`Limits::service`]. All voters must then
+//! On every voter, a fresh login and a permitted write must succeed within [`LivenessLimits::service`]. All voters must then
 //! reach the same applied index, at which their hashes are recorded for the checker, and all learners must catch up
 //! with that index. The plan's simulated costs (latency, bandwidth, sync and CPU time) still apply, and the time limits
 //! grow with them.
@@ -10,10 +10,10 @@
 //! cannot start again under its old identity".
 
 use crate::run::cluster::client_keepalive;
-use crate::run::world::World;
+use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
-use gatehouse_clients::calls::{Call, Called, Caller, code_name};
-use gatehouse_clients::plan::{Issue, Liveness, Plan, SignedTokens, Tokens};
+use gatehouse_clients::calls::{Call, CompletedCall, RecordingClient, code_name};
+use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
 use gatehouse_clients::token::Token;
 use gatehouse_judge::record::{Op, Outcome, What};
 use gatehouse_judge::words;
@@ -48,7 +48,7 @@ const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
-struct Limits {
+struct LivenessLimits {
     /// Maximum time from healing until a member serves requests.
     service: Duration,
     /// Maximum time until all members have reported the same applied index.
@@ -57,22 +57,27 @@ struct Limits {
     call: Duration,
 }
 
-impl Limits {
-    fn of(plan: &Plan) -> Limits {
+impl LivenessLimits {
+    fn of(plan: &Plan) -> LivenessLimits {
         // The constants already cover the round trips of a local network.
-        let is_far = plan.long_round_trip_ms().is_some();
-        let round_trip = plan.sync_ms() + if is_far { plan.round_trip_ms() } else { 0 };
+        let is_high_latency = plan.long_round_trip_ms().is_some();
+        let round_trip = plan.sync_ms()
+            + if is_high_latency {
+                plan.round_trip_ms()
+            } else {
+                0
+            };
         // In the worst case a member must fetch all data as a snapshot, at one round trip per part, then apply and
         // compact it.
         let work = plan.total_work();
         let parts = work.bytes / plan.cluster.snapshot_part_bytes as u64;
-        let parts = if is_far { parts } else { 0 };
+        let parts = if is_high_latency { parts } else { 0 };
         let catch_up = 2 * plan.transfer_ms(work) + 3 * plan.apply_ms(work) + parts * round_trip;
         let recovery = RECOVERY_MS.max(RECOVERY_MS * plan.cluster.election_ms / 1_000);
         let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
         // A client may first have to detect that its own connection is dead.
         let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
-        Limits {
+        LivenessLimits {
             service,
             same_index: Duration::from_millis(SAME_INDEX_MS).max(2 * service),
             call: Duration::from_millis(CALL_MS + CALL_ROUND_TRIPS * round_trip),
@@ -81,12 +86,12 @@ impl Limits {
 }
 
 /// Delay between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
 /// Error message for a login when the cluster has reached its token limit.
-const TOO_MANY: &str = "etcdserver: too many requests";
+const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
 /// Error message for a JWT that was issued just before a late auth change took effect.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
@@ -97,28 +102,28 @@ const ISSUED_TTL_S: u64 = 3_600;
 
 /// Reason why the liveness check did not pass.
 #[derive(PartialEq)]
-pub(crate) enum Failure {
+pub(crate) enum LivenessFailure {
     /// The cluster did not recover in time. The string describes the step that failed.
-    Late(String),
+    TimedOut(String),
     /// The plan's token limit prevents the liveness check from logging in. `docs/etcd-users.md`: "At that limit, a
     /// login that does not end one of its own user's tokens is refused with `too many requests`."
-    NoRoom,
+    TokenLimitReached,
 }
 
 /// Checks that every voter serves requests again, then records the members' hashes at a common applied index.
 ///
 /// # Errors
 /// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
-pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
-    let healed = Instant::now();
-    let members: Vec<_> = (1..=world.cluster.size())
+pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailure> {
+    let healed_at = Instant::now();
+    let members: Vec<_> = (1..=context.cluster.size())
         .map(|member| {
-            let world = Arc::clone(world);
-            world
-                .cluster
-                .clients()
-                .clone()
-                .spawn(async move { Prover::new(&world, member, healed).serve().await })
+            let context = Arc::clone(context);
+            context.cluster.clients().clone().spawn(async move {
+                LivenessClient::new(&context, member, healed_at)
+                    .log_in_and_write()
+                    .await
+            })
         })
         .collect();
     let mut token = None;
@@ -128,7 +133,7 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
         match member.await {
             Ok(Ok(login)) => token = login.or(token),
             Ok(Err(failure)) => failures.push(failure),
-            Err(error) => failures.push(Failure::Late(format!(
+            Err(error) => failures.push(LivenessFailure::TimedOut(format!(
                 "a proof of liveness ended early: {error}"
             ))),
         }
@@ -136,44 +141,44 @@ pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
     // Report a stuck member in preference to a member that could not be checked.
     match failures
         .into_iter()
-        .min_by_key(|failure| *failure == Failure::NoRoom)
+        .min_by_key(|failure| *failure == LivenessFailure::TokenLimitReached)
     {
         Some(failure) => Err(failure),
         None => {
-            let world = Arc::clone(world);
-            let clients = world.cluster.clients().clone();
-            let probed = clients.spawn(async move { probe(&world, token).await });
+            let context = Arc::clone(context);
+            let clients = context.cluster.clients().clone();
+            let probed = clients.spawn(async move { record_hashes(&context, token).await });
             probed
                 .await
                 .unwrap_or_else(|error| Err(format!("reading the hashes ended early: {error}")))
-                .map_err(Failure::Late)
+                .map_err(LivenessFailure::TimedOut)
         }
     }
 }
 
 /// Client that checks whether one member serves a login and a write after healing.
-struct Prover {
-    world: Arc<World>,
+struct LivenessClient {
+    context: Arc<RunContext>,
     member: u64,
-    user: Option<Liveness>,
-    caller: Caller,
-    healed: Instant,
-    limits: Limits,
+    user: Option<LivenessCheck>,
+    caller: RecordingClient,
+    healed_at: Instant,
+    limits: LivenessLimits,
 }
 
-impl Prover {
-    fn new(world: &Arc<World>, member: u64, healed: Instant) -> Prover {
-        Prover {
-            world: Arc::clone(world),
+impl LivenessClient {
+    fn new(context: &Arc<RunContext>, member: u64, healed_at: Instant) -> LivenessClient {
+        LivenessClient {
+            context: Arc::clone(context),
             member,
-            user: world.plan.liveness.clone(),
-            caller: world.caller(format!("liveness-{member}"), None),
-            healed,
-            limits: Limits::of(&world.plan),
+            user: context.plan.liveness.clone(),
+            caller: context.caller(format!("liveness-{member}"), None),
+            healed_at,
+            limits: LivenessLimits::of(&context.plan),
         }
     }
 
-    async fn serve(mut self) -> Result<Option<Token>, Failure> {
+    async fn log_in_and_write(mut self) -> Result<Option<Token>, LivenessFailure> {
         let key = match &self.user {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
@@ -187,17 +192,17 @@ impl Prover {
         loop {
             let mut token = None;
             if let Some(user) = self.user.clone() {
-                let op = match self.outside_issuer() {
+                let op = match self.external_jwt_config() {
                     Some(_) => Op::AuthStatus {},
-                    None => login(&user),
+                    None => login_op(&user),
                 };
-                match self.until_done(&op, None).await? {
-                    Some(called) => token = called.token,
+                match self.call_with_retries(&op, None).await? {
+                    Some(completed) => token = completed.token,
                     None => return Ok(None),
                 }
             }
-            let called = self.until_done(&put, token.as_ref()).await?;
-            if called.is_none_or(|called| matches!(called.outcome, Outcome::Ok(_))) {
+            let completed = self.call_with_retries(&put, token.as_ref()).await?;
+            if completed.is_none_or(|completed| matches!(completed.outcome, Outcome::Ok(_))) {
                 return Ok(token);
             }
         }
@@ -208,8 +213,8 @@ impl Prover {
     /// The liveness clients of all members log in as the same user. If that user may not hold one token per member,
     /// they evict each other's tokens for as long as several are running. `docs/etcd-users.md`: "The next login ends
     /// the token of this user that has been unused for longest".
-    fn patience(&self) -> Duration {
-        if self.world.plan.tokens.per_user_max < self.world.cluster.size() {
+    fn relogin_timeout(&self) -> Duration {
+        if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
             self.limits.same_index
         } else {
             self.limits.service
@@ -217,8 +222,8 @@ impl Prover {
     }
 
     /// Returns the JWT settings if this member only verifies JWTs, in which case the client must sign its own.
-    fn outside_issuer(&self) -> Option<&SignedTokens> {
-        let signed = self.world.plan.cluster.signed_tokens.as_ref();
+    fn external_jwt_config(&self) -> Option<&JwtConfig> {
+        let signed = self.context.plan.cluster.signed_tokens.as_ref();
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
@@ -226,59 +231,63 @@ impl Prover {
     ///
     /// Two errors are also returned as results: "authentication is not enabled", and a rejected token, after which the
     /// caller logs in again.
-    async fn until_done(
+    async fn call_with_retries(
         &mut self,
         op: &Op,
         token: Option<&Token>,
-    ) -> Result<Option<Called>, Failure> {
-        while self.world.cluster.owes_service(self.member) {
+    ) -> Result<Option<CompletedCall>, LivenessFailure> {
+        while self.context.cluster.must_serve(self.member) {
             let call = Call {
                 member: self.member,
                 op,
                 token,
                 timeout: self.limits.call,
             };
-            let called = match (self.outside_issuer(), op, &self.user) {
+            let completed = match (self.external_jwt_config(), op, &self.user) {
                 (Some(_), Op::AuthStatus {}, Some(user)) => {
-                    self.caller.issue(call, &issue(user)).await
+                    self.caller.issue(call, &jwt_params(user)).await
                 }
                 _ => self.caller.call(call).await,
             };
-            let last = match &called.outcome {
-                Outcome::Ok(_) => return Ok(Some(called)),
+            let last_error = match &completed.outcome {
+                Outcome::Ok(_) => return Ok(Some(completed)),
                 Outcome::Refused { message, .. }
                     if message == "etcdserver: authentication is not enabled" =>
                 {
-                    return Ok(Some(called));
+                    return Ok(Some(completed));
                 }
                 // The other liveness clients log in as the same user and may have evicted this token at the per-user
                 // limit. The checker decides whether the rejection was legitimate; here it is enough to log in again.
                 Outcome::Refused { message, .. }
                     if (message == INVALID_TOKEN || message == OLD_REVISION)
                         && token.is_some()
-                        && self.healed.elapsed() < self.patience() =>
+                        && self.healed_at.elapsed() < self.relogin_timeout() =>
                 {
-                    sleep(PAUSE).await;
-                    return Ok(Some(called));
+                    sleep(RETRY_DELAY).await;
+                    return Ok(Some(completed));
                 }
                 Outcome::Refused { code, message } | Outcome::Unknown { code, message } => {
                     format!("{code} \"{message}\"")
                 }
             };
-            if self.healed.elapsed() >= self.limits.service {
-                let is_limited = self.world.plan.tokens.total_max < Tokens::default().total_max;
-                if is_limited && matches!(op, Op::Login { .. }) && last.contains(TOO_MANY) {
-                    return Err(Failure::NoRoom);
+            if self.healed_at.elapsed() >= self.limits.service {
+                let is_limited =
+                    self.context.plan.tokens.total_max < SimpleTokenConfig::default().total_max;
+                if is_limited
+                    && matches!(op, Op::Login { .. })
+                    && last_error.contains(TOO_MANY_REQUESTS)
+                {
+                    return Err(LivenessFailure::TokenLimitReached);
                 }
-                return Err(Failure::Late(format!(
-                    "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last}",
+                return Err(LivenessFailure::TimedOut(format!(
+                    "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last_error}",
                     self.member,
                     words::describe_op(op),
                     self.limits.service.as_secs(),
-                    called.number
+                    completed.number
                 )));
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
         Ok(None)
     }
@@ -289,151 +298,152 @@ impl Prover {
 /// The members need not be at that index at the same time. The cluster proposes entries of its own (token refreshes and
 /// expiries), so the index may advance before the last member is queried. All members are queried concurrently, because
 /// each query uses a token and so causes another refresh entry.
-async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), String> {
-    let mut seen: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
-    let (start, limits) = (Instant::now(), Limits::of(&world.plan));
+async fn record_hashes(context: &Arc<RunContext>, mut token: Option<Token>) -> Result<(), String> {
+    let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
+    let (start, limits) = (Instant::now(), LivenessLimits::of(&context.plan));
     // Last time at which all members responded.
-    let mut alive = start;
-    let mut callers: BTreeMap<u64, Caller> = BTreeMap::new();
+    let mut all_responded_at = start;
+    let mut callers: BTreeMap<u64, RecordingClient> = BTreeMap::new();
     loop {
-        let mut last = Vec::new();
-        let (mut answered, mut refused) = (0, None);
+        let mut statuses = Vec::new();
+        let (mut answered, mut login_member) = (0, None);
         // Recompute the list in every round, since a member can go out of service at any time.
-        let all = 1..=world.cluster.size();
+        let all = 1..=context.cluster.size();
         let members: Vec<u64> = all
-            .filter(|member| world.cluster.owes_service(*member))
+            .filter(|member| context.cluster.must_serve(*member))
             .collect();
         let by_member = members.iter().map(|member| {
             let caller = callers.remove(member);
-            (*member, caller.unwrap_or_else(|| prober(world)))
+            (*member, caller.unwrap_or_else(|| hash_client(context)))
         });
-        for asked in ask_all(by_member, token.as_ref(), limits.call) {
-            let (member, caller, hashes) = asked
+        for task in request_hashes(by_member, token.as_ref(), limits.call) {
+            let (member, caller, hashes) = task
                 .await
                 .map_err(|error| format!("reading the hashes ended early: {error}"))?;
             callers.insert(member, caller);
             match hashes {
                 Ok(hashes) => {
-                    last.push(format!("n{member} {}", hashes.applied_index));
+                    statuses.push(format!("n{member} {}", hashes.applied_index));
                     answered += 1;
-                    let at_index = seen.entry(hashes.applied_index).or_default();
+                    let at_index = hashes_by_index.entry(hashes.applied_index).or_default();
                     at_index.insert(member, hashes);
                 }
                 Err(status) => {
                     let (code, message) = (code_name(&status), status.message());
-                    last.push(format!("n{member}: {code} \"{message}\""));
+                    statuses.push(format!("n{member}: {code} \"{message}\""));
                     // A missing token also needs a login: auth may have been enabled since the last attempt.
                     let needs_login = message == INVALID_TOKEN || token.is_none();
-                    refused = needs_login.then_some(member).or(refused);
+                    login_member = needs_login.then_some(member).or(login_member);
                 }
             }
         }
-        let is_whole = |(_, probes): &(&u64, &BTreeMap<u64, HashKvResponse>)| {
+        let is_complete = |(_, probes): &(&u64, &BTreeMap<u64, HashKvResponse>)| {
             members.iter().all(|member| probes.contains_key(member))
         };
-        if let Some((index, probes)) = seen.iter().find(is_whole) {
+        if let Some((index, probes)) = hashes_by_index.iter().find(is_complete) {
             for (member, hashes) in probes {
-                world.recorder.event(probed(*member, hashes));
+                context.recorder.event(probe_event(*member, hashes));
             }
-            return await_learners(world, *index, limits.service).await;
+            return await_learners(context, *index, limits.service).await;
         }
         if answered == members.len() {
-            alive = Instant::now();
+            all_responded_at = Instant::now();
         }
-        if alive.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
+        if all_responded_at.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
             return Err(format!(
                 "the members were not seen at one applied index within {} s without work ({})",
                 start.elapsed().as_secs(),
-                last.join(", ")
+                statuses.join(", ")
             ));
         }
-        if let (Some(member), Some(user)) = (refused, &world.plan.liveness) {
-            token = log_in(world, member, user).await;
+        if let (Some(member), Some(user)) = (login_member, &context.plan.liveness) {
+            token = log_in(context, member, user).await;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 /// Waits until every learner has applied `index`. Nothing more is required of a learner. `docs/behaviours.md`: "Until
 /// then it answers only Status and serializable reads".
-async fn await_learners(world: &World, index: u64, limit: Duration) -> Result<(), String> {
+async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {
-        world.cluster.is_running_learner(*member) && world.recorder.applied_index(*member) < index
+        context.cluster.is_running_learner(*member)
+            && context.recorder.applied_index(*member) < index
     };
-    while let Some(learner) = (1..=world.cluster.size()).find(lags) {
+    while let Some(learner) = (1..=context.cluster.size()).find(lags) {
         if start.elapsed() >= limit {
             let seconds = limit.as_secs();
             return Err(format!(
                 "the learner n{learner} has not applied index {index} {seconds} s after the voters"
             ));
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(())
 }
 
-fn prober(world: &Arc<World>) -> Caller {
-    world.caller("liveness", None)
+fn hash_client(context: &Arc<RunContext>) -> RecordingClient {
+    context.caller("liveness", None)
 }
 
-type Asked = (u64, Caller, Result<HashKvResponse, Status>);
+type HashResponse = (u64, RecordingClient, Result<HashKvResponse, Status>);
 
 /// Spawns one task per member that requests the member's hashes, each over its own connections.
-fn ask_all(
-    callers: impl Iterator<Item = (u64, Caller)>,
+fn request_hashes(
+    callers: impl Iterator<Item = (u64, RecordingClient)>,
     token: Option<&Token>,
     timeout: Duration,
-) -> Vec<JoinHandle<Asked>> {
-    let asked = callers.map(|(member, mut caller)| {
+) -> Vec<JoinHandle<HashResponse>> {
+    let tasks = callers.map(|(member, mut caller)| {
         let token = token.cloned();
         tokio::spawn(async move {
             let hashes = caller.hashes(member, token.as_ref(), timeout).await;
             (member, caller, hashes)
         })
     });
-    asked.collect()
+    tasks.collect()
 }
 
-async fn log_in(world: &Arc<World>, member: u64, user: &Liveness) -> Option<Token> {
-    let is_signed = world.plan.cluster.signed_tokens.is_some();
-    let op = if is_signed {
+async fn log_in(context: &Arc<RunContext>, member: u64, user: &LivenessCheck) -> Option<Token> {
+    let uses_jwt = context.plan.cluster.signed_tokens.is_some();
+    let op = if uses_jwt {
         Op::AuthStatus {}
     } else {
-        login(user)
+        login_op(user)
     };
     let call = Call {
         member,
         op: &op,
         token: None,
-        timeout: Limits::of(&world.plan).call,
+        timeout: LivenessLimits::of(&context.plan).call,
     };
-    let mut prober = prober(world);
-    if is_signed {
+    let mut client = hash_client(context);
+    if uses_jwt {
         // Sign one long-lived JWT for all members, because their clocks may differ by more than the TTL of a login's
         // JWT.
-        prober.issue(call, &issue(user)).await.token
+        client.issue(call, &jwt_params(user)).await.token
     } else {
-        prober.call(call).await.token
+        client.call(call).await.token
     }
 }
 
-fn issue(user: &Liveness) -> Issue {
-    Issue {
+fn jwt_params(user: &LivenessCheck) -> ExternalJwt {
+    ExternalJwt {
         user: user.user.clone(),
         ttl_s: ISSUED_TTL_S,
-        ..Issue::default()
+        ..ExternalJwt::default()
     }
 }
 
-fn login(user: &Liveness) -> Op {
+fn login_op(user: &LivenessCheck) -> Op {
     Op::Login {
         user: user.user.as_str().into(),
         password: user.password.as_str().into(),
     }
 }
 
-fn probed(member: u64, hashes: &HashKvResponse) -> What {
+fn probe_event(member: u64, hashes: &HashKvResponse) -> What {
     What::Probe {
         member,
         index: hashes.applied_index,

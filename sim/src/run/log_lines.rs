@@ -42,13 +42,13 @@ fn targets(directives: &str) -> Result<Targets, String> {
 /// Call this outside the simulation thread. Otherwise the subscriber's hash tables would change the order in which that
 /// thread seeds its own.
 pub fn to_stderr(directives: &str) -> Dispatch {
-    to(directives, || Lossy(std::io::stderr()))
+    to(directives, || LossyWriter(std::io::stderr()))
 }
 
 /// Writer that ignores I/O errors, so that a closed log pipe cannot affect a run.
-struct Lossy<W>(W);
+struct LossyWriter<W>(W);
 
-impl<W: Write> Write for Lossy<W> {
+impl<W: Write> Write for LossyWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let _ = self.0.write_all(bytes);
         Ok(bytes.len())
@@ -75,14 +75,14 @@ where
 }
 
 /// Prefix of madsim's panic message when a run exceeds its virtual time limit.
-pub(crate) const TIME_IS_OVER: &str = "time limit exceeded";
+pub(crate) const TIME_LIMIT_PANIC: &str = "time limit exceeded";
 
 /// Prefix of madsim's panic message on a deadlock, when all tasks are blocked and no timer is pending.
-pub(crate) const NOTHING_CAN_HAPPEN: &str = "no events";
+pub(crate) const DEADLOCK_PANIC: &str = "no events";
 
 /// Whether `panic` is a message with which madsim aborts a run (time limit or deadlock).
-fn is_the_runtimes(panic: &str) -> bool {
-    panic.starts_with(TIME_IS_OVER) || panic.starts_with(NOTHING_CAN_HAPPEN)
+fn is_runtime_abort(panic: &str) -> bool {
+    panic.starts_with(TIME_LIMIT_PANIC) || panic.starts_with(DEADLOCK_PANIC)
 }
 
 /// Installs a panic hook that prints a panic inside a simulation as one line with the virtual time.
@@ -90,14 +90,14 @@ fn is_the_runtimes(panic: &str) -> bool {
 /// In a run, the time of a panic is more useful than its source location, and the full report follows with the verdict.
 /// Panics outside a simulation go to the previous hook.
 pub fn report_panics() {
-    let usual = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match TimeHandle::try_current() {
         // madsim panics to signal a time limit or a deadlock. The verdict reports both more clearly.
-        Some(_) if panic.payload_as_str().is_some_and(is_the_runtimes) => {}
+        Some(_) if panic.payload_as_str().is_some_and(is_runtime_abort) => {}
         Some(time) => {
             let thread = std::thread::current();
             let name = thread.name().unwrap_or("run");
-            let at = panic
+            let location = panic
                 .location()
                 .map(ToString::to_string)
                 .unwrap_or_default();
@@ -105,10 +105,10 @@ pub fn report_panics() {
             // There is no way to report a failure to write to stderr.
             let _ = writeln!(
                 std::io::stderr(),
-                "{name}: panic at {:.6} s virtual time, {at}: {text}",
+                "{name}: panic at {:.6} s virtual time, {location}: {text}",
                 time.elapsed().as_secs_f64()
             );
         }
-        None => usual(panic),
+        None => previous_hook(panic),
     }));
 }

@@ -6,21 +6,23 @@
 
 mod batch;
 mod cluster;
+mod context;
 mod credentials;
-mod expect;
+mod delay_windows;
+mod expectations;
 mod faults;
 mod health;
 mod liveness;
 pub mod log_lines;
 mod recorder;
-mod window_passages;
-mod world;
 
-pub use batch::{Work, run_all, run_each};
+pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 
-use cluster::{Cluster, travel};
-use expect::{Seen, longest_gap};
+use cluster::{Cluster, latency_range};
+use context::RunContext;
+use delay_windows::DelayWindowTracker;
+use expectations::{OutcomeCounts, longest_gap};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::Labels;
@@ -32,21 +34,21 @@ use gatehouse_judge::record::{Header, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
-use log_lines::{NOTHING_CAN_HAPPEN, TIME_IS_OVER};
-use recorder::{EVENTS_MAX, Record, Recorder, StopReason};
+use log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
+use recorder::{EVENTS_MAX, RecordedRun, Recorder, StopReason};
 use std::any::Any;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::Dispatch;
-use window_passages::Passages;
-use world::World;
+
+pub use crate::deprecated::run::*;
 
 /// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
 const SIMULATION_STACK: usize = 8 << 20;
 
 /// Stack size of the checker thread, whose search recurses deeply.
-const JUDGE_STACK: usize = 64 << 20;
+const CHECKER_STACK: usize = 64 << 20;
 
 /// Settings of a run besides its plan and seed. Only `bug` may affect the trace hash.
 #[derive(Clone, Default)]
@@ -115,21 +117,21 @@ const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
 
 /// Results of the setup and the liveness check of a simulation that ran to completion.
-struct Ended {
+struct PhaseResults {
     setup: Result<(), SetupFailure>,
-    liveness: Result<(), liveness::Failure>,
+    liveness: Result<(), liveness::LivenessFailure>,
 }
 
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     syscall_shim::install();
     let start = Instant::now();
-    let planned = || {
+    let plan_bug = || {
         plan.bug
             .as_deref()
             .and_then(|slug| Bug::named(slug).first().copied())
     };
-    let bug = options.bug.or_else(planned);
+    let bug = options.bug.or_else(plan_bug);
     let recorder = Recorder::default();
     if options.keep_trace {
         recorder.keep_trace();
@@ -137,7 +139,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     if !options.brief {
         recorder.keep_messages();
     }
-    let (ended, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
+    let (phase_results, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
@@ -148,21 +150,21 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     header.signed = plan.signed_rules();
     header.retention = plan.cluster.retention;
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
-    let own = own_objection(plan, &ended, &record);
-    let unmet = unmet(options, &record);
+    let run_failure = simulator_failure(plan, &phase_results, &record);
+    let step_failure = unmet_step_expectation(options, &record);
     let mut history = record.into_history(header);
-    history.events.push(history.ending(own.as_ref()));
+    history.events.push(history.ending(run_failure.as_ref()));
     marks.extend(marks::count(&history));
     let Judgement {
-        verdict: judged,
+        verdict: checker_verdict,
         staleness,
-    } = judged(&history, options.brief);
-    let verdict = match judged.kind {
-        VerdictKind::Violation => judged,
-        _ => own
-            .or(unmet)
-            .or_else(|| own_expectations(plan, options, &history, &marks))
-            .unwrap_or(judged),
+    } = run_checker(&history, options.brief);
+    let verdict = match checker_verdict.kind {
+        VerdictKind::Violation => checker_verdict,
+        _ => run_failure
+            .or(step_failure)
+            .or_else(|| unmet_run_expectation(plan, options, &history, &marks))
+            .unwrap_or(checker_verdict),
     };
     Run {
         scenario: plan.name.clone(),
@@ -188,22 +190,22 @@ fn simulate(
     bug: Option<Bug>,
     log: Option<Dispatch>,
     recorder: &Recorder,
-) -> (thread::Result<Ended>, Marks) {
-    let (marked, marks) = std::sync::mpsc::channel();
+) -> (thread::Result<PhaseResults>, Marks) {
+    let (passages_sender, marks) = std::sync::mpsc::channel();
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
         plant(bug);
-        let passages = Passages::install(&plan, seed, recorder.clone());
+        let passages = DelayWindowTracker::install(&plan, seed, recorder.clone());
         // The send cannot fail, because the receiver outlives the thread.
-        let _ = marked.send(passages.clone());
-        recorder.watch_mail();
+        let _ = passages_sender.send(passages.clone());
+        recorder.observe_messages();
         let mut config = madsim::Config::default();
-        config.net.send_latency = travel(plan.network.latency_ms);
+        config.net.send_latency = latency_range(plan.network.latency_ms);
         config.net.packet_loss_rate = plan.network.loss;
         let simulate = || {
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
-            runtime.block_on(phases(plan, seed, recorder, passages))
+            runtime.block_on(run_phases(plan, seed, recorder, passages))
         };
         // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
         match log {
@@ -214,7 +216,7 @@ fn simulate(
     let thread = thread::Builder::new()
         .name(format!("seed-{seed}"))
         .stack_size(SIMULATION_STACK);
-    let ended = match thread.spawn(simulation) {
+    let phase_results = match thread.spawn(simulation) {
         Ok(running) => running.join(),
         Err(error) => {
             Err(Box::new(format!("no thread for the simulation: {error}")) as Box<dyn Any + Send>)
@@ -224,11 +226,16 @@ fn simulate(
         .try_recv()
         .map(|passages| passages.marks())
         .unwrap_or_default();
-    (ended, marks)
+    (phase_results, marks)
 }
 
-async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passages) -> Ended {
-    let world = Arc::new(World {
+async fn run_phases(
+    plan: Arc<Plan>,
+    seed: u64,
+    recorder: Recorder,
+    passages: DelayWindowTracker,
+) -> PhaseResults {
+    let world = Arc::new(RunContext {
         cluster: Cluster::boot(&plan, seed, &recorder),
         labels: Labels::new(&plan),
         plan,
@@ -239,24 +246,24 @@ async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passag
     let setup = clients.spawn(client::set_up(world.site())).await;
     let setup = setup.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string())));
     if setup.is_ok() {
-        safety(&world).await;
+        run_safety_phase(&world).await;
     }
     world.cluster.heal();
     passages.heal().await;
     world.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
-        liveness::prove(&world).await
+        liveness::check(&world).await
     } else {
         Ok(())
     };
-    world.recorder.facts(&world.cluster.facts());
-    world.recorder.facts(&[madsim::rand::random()]);
-    world.cluster.switch_off().await;
-    Ended { setup, liveness }
+    world.recorder.add_to_trace(&world.cluster.io_counters());
+    world.recorder.add_to_trace(&[madsim::rand::random()]);
+    world.cluster.shut_down().await;
+    PhaseResults { setup, liveness }
 }
 
 /// Runs the clients and injects the faults until every client has finished.
-async fn safety(world: &Arc<World>) {
+async fn run_safety_phase(world: &Arc<RunContext>) {
     let faults = faults::start(world);
     let machine = world.cluster.clients();
     let planned = world.plan.clients.iter().enumerate();
@@ -280,86 +287,94 @@ async fn safety(world: &Arc<World>) {
 }
 
 /// Returns the failure that the simulator detected itself, if any, regardless of the scenario's expectations.
-fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) -> Option<Verdict> {
-    let ended = match ended {
-        Ok(ended) => ended,
-        Err(payload) => return Some(panicked(plan, payload.as_ref())),
+fn simulator_failure(
+    plan: &Plan,
+    phase_results: &thread::Result<PhaseResults>,
+    record: &RecordedRun,
+) -> Option<Verdict> {
+    let phase_results = match phase_results {
+        Ok(phase_results) => phase_results,
+        Err(payload) => return Some(panic_verdict(plan, payload.as_ref())),
     };
-    if let Some(sentence) = &record.votes.forgotten {
-        return Some(objection(
+    if let Some(sentence) = &record.votes.first_lost_vote {
+        return Some(failure_verdict(
             VerdictKind::Violation,
             DURABILITY,
             sentence.clone(),
         ));
     }
-    if let Some((member, stop, cause)) = record.stopped.first() {
+    if let Some((member, stop, cause)) = record.unexpected_stops.first() {
         let sentence = format!("n{member} stopped by itself: {cause}");
         return Some(match stop {
             // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
             // violation.
-            StopReason::Store => objection(VerdictKind::Violation, DURABILITY, sentence),
+            StopReason::Store => failure_verdict(VerdictKind::Violation, DURABILITY, sentence),
             StopReason::Disk | StopReason::Other => {
-                objection(VerdictKind::Stuck, PROGRESS, sentence)
+                failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
             }
         });
     }
     if let Some(violation) = health::check(plan, &record.events) {
         return Some(violation);
     }
-    match &ended.setup {
+    match &phase_results.setup {
         Ok(()) => {}
         Err(SetupFailure::Refused(sentence)) => {
-            return Some(objection(VerdictKind::Undecided, "setup", sentence.clone()));
+            return Some(failure_verdict(
+                VerdictKind::Undecided,
+                "setup",
+                sentence.clone(),
+            ));
         }
         Err(SetupFailure::Stuck(sentence)) => {
             let mut sentence = sentence.clone();
             if !plan.windows.is_empty() {
                 sentence.push_str("; the plan's windows delay the set-up too");
             }
-            return Some(no_progress(plan, sentence));
+            return Some(no_progress_verdict(plan, sentence));
         }
     }
-    match &ended.liveness {
+    match &phase_results.liveness {
         Ok(()) => {}
-        Err(liveness::Failure::Late(sentence)) => {
-            return Some(no_progress(plan, sentence.clone()));
+        Err(liveness::LivenessFailure::TimedOut(sentence)) => {
+            return Some(no_progress_verdict(plan, sentence.clone()));
         }
-        Err(liveness::Failure::NoRoom) => {
+        Err(liveness::LivenessFailure::TokenLimitReached) => {
             let sentence = format!(
                 "the final check needs a token for each member, and tokens.total_max = {} leaves no room for them",
                 plan.tokens.total_max
             );
-            return Some(objection(VerdictKind::Undecided, PROGRESS, sentence));
+            return Some(failure_verdict(VerdictKind::Undecided, PROGRESS, sentence));
         }
     }
     if record.overflowed {
         let sentence = format!("more than {EVENTS_MAX} events");
-        return Some(objection(VerdictKind::Undecided, "history", sentence));
+        return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
 }
 
 /// Returns the verdict for a cluster that did not serve requests although no fault was active.
-fn no_progress(plan: &Plan, sentence: String) -> Verdict {
+fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
     let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
     if 2 * round_trip_ms > plan.cluster.election_ms {
         // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
         let sentence =
             format!("{sentence}; election_ms is too short for round trips of {round_trip_ms} ms");
-        objection(VerdictKind::Undecided, PROGRESS, sentence)
+        failure_verdict(VerdictKind::Undecided, PROGRESS, sentence)
     } else if plan.is_healthy() {
-        objection(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
+        failure_verdict(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
     } else {
-        objection(VerdictKind::Stuck, PROGRESS, sentence)
+        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
     }
 }
 
 /// Returns a violation for the first response that contradicts the `expect` of its step.
-fn unmet(options: &Options, record: &Record) -> Option<Verdict> {
-    match record.unmet.first() {
+fn unmet_step_expectation(options: &Options, record: &RecordedRun) -> Option<Verdict> {
+    match record.unmet_expectations.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
             calls: vec![*call],
-            ..objection(VerdictKind::Violation, SCENARIO, sentence.clone())
+            ..failure_verdict(VerdictKind::Violation, SCENARIO, sentence.clone())
         }),
         _ => None,
     }
@@ -367,56 +382,56 @@ fn unmet(options: &Options, record: &Record) -> Option<Verdict> {
 
 /// Returns the verdict for a run that panicked: stuck if the runtime hit its time limit or deadlocked, and a violation
 /// if the server or the harness panicked.
-fn panicked(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
+fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| payload.downcast_ref::<&str>().copied())
         .unwrap_or("a panic without a message");
-    if text.starts_with(TIME_IS_OVER) {
+    if text.starts_with(TIME_LIMIT_PANIC) {
         let sentence = format!(
             "the run was not over after {} ms of virtual time",
             plan.limit_ms
         );
-        objection(VerdictKind::Stuck, PROGRESS, sentence)
-    } else if text.starts_with(NOTHING_CAN_HAPPEN) {
-        objection(
+        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
+    } else if text.starts_with(DEADLOCK_PANIC) {
+        failure_verdict(
             VerdictKind::Stuck,
             PROGRESS,
             "everybody waits and nothing will ever happen".to_owned(),
         )
     } else {
-        objection(VerdictKind::Violation, PANIC, format!("panic: {text}"))
+        failure_verdict(VerdictKind::Violation, PANIC, format!("panic: {text}"))
     }
 }
 
 /// Checks the scenario's `[expect]` section, for a run without other failures. Returns a verdict if an expectation is
 /// not met.
-fn own_expectations(
+fn unmet_run_expectation(
     plan: &Plan,
     options: &Options,
     history: &History,
     marks: &Marks,
 ) -> Option<Verdict> {
-    if let Some(most) = plan.expect.max_gap_ms.filter(|_| !options.general)
+    if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !options.general)
         && let Some(gap) = longest_gap(plan, history)
-        && gap.lasted > Duration::from_millis(most)
+        && gap.duration > Duration::from_millis(max_gap_ms)
     {
         let sentence = format!(
-            "client \"{}\" got no answer for {} ms from call {} on; the scenario allows {most} ms",
+            "client \"{}\" got no answer for {} ms from call {} on; the scenario allows {max_gap_ms} ms",
             gap.client,
-            gap.lasted.as_millis(),
+            gap.duration.as_millis(),
             gap.call
         );
         return Some(Verdict {
             calls: vec![gap.call],
-            ..objection(VerdictKind::Stuck, PROGRESS, sentence)
+            ..failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
         });
     }
-    let shortfall = Seen::count(plan, history).shortfall(&plan.expect, marks)?;
-    Some(objection(VerdictKind::Undecided, COVERAGE, shortfall))
+    let shortfall = OutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
+    Some(failure_verdict(VerdictKind::Undecided, COVERAGE, shortfall))
 }
 
-fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
+fn failure_verdict(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
     Verdict {
         kind,
         property: Some(property.to_owned()),
@@ -428,18 +443,18 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
 
 /// Runs the checker on a thread with a stack large enough for its search. If the checker panics, the verdict is
 /// undecided.
-fn judged(history: &History, brief: bool) -> Judgement {
-    let judge = if brief { assess_briefly } else { assess };
+fn run_checker(history: &History, brief: bool) -> Judgement {
+    let check = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {
-        verdict: objection(VerdictKind::Undecided, "judge", sentence),
+        verdict: failure_verdict(VerdictKind::Undecided, "judge", sentence),
         staleness: Staleness::default(),
     };
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name("judge".to_owned())
-            .stack_size(JUDGE_STACK);
-        match thread.spawn_scoped(scope, || judge(history)) {
-            Ok(judging) => judging
+            .stack_size(CHECKER_STACK);
+        match thread.spawn_scoped(scope, || check(history)) {
+            Ok(handle) => handle
                 .join()
                 .unwrap_or_else(|_| failed("the judge panicked; see stderr".to_owned())),
             Err(error) => failed(format!("no thread for the judge: {error}")),

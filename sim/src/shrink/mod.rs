@@ -7,30 +7,32 @@
 //! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
 //! The plan keeps the seed that fails.
 
-mod cuts;
-mod plainer;
-mod way;
+mod removal;
+mod signature;
+mod simplification;
 
 #[cfg(test)]
 mod tests;
 
-use crate::run::{self, Options, Run, Work, run_each};
-use gatehouse_clients::plan::{Expect, Plan};
+use crate::run::{self, Options, Run, RunSpec, run_each};
+use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::verdict::VerdictKind;
+use signature::FailureSignature;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use way::Way;
+
+pub use crate::deprecated::shrink::*;
 
 /// Number of seeds tried per candidate plan in each phase. The second phase starts when the first makes no more
 /// progress.
-const SEEDS: [u64; 2] = [1, 5];
+const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
 /// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
 
 /// Result of minimising a failing plan.
-pub struct Shrunk {
+pub struct MinimisedPlan {
     /// Minimised plan, including the failing seed and the planted bug, if one was enabled.
     pub plan: Plan,
     /// Failing run of the minimised plan.
@@ -50,9 +52,9 @@ pub fn can_shrink(run: &Run) -> bool {
 }
 
 /// Returns a closure that reports whether `limit` has elapsed since this call.
-pub fn after(longest: Duration) -> impl Fn() -> bool {
+pub fn after(limit: Duration) -> impl Fn() -> bool {
     let start = Instant::now();
-    move || start.elapsed() >= longest
+    move || start.elapsed() >= limit
 }
 
 /// Minimises `plan`, given its failing `run`. Executes `jobs` runs in parallel and stops early once `is_out_of_time`
@@ -65,127 +67,127 @@ pub fn shrink(
     run: Run,
     options: &Options,
     jobs: usize,
-    is_over: &dyn Fn() -> bool,
-) -> Option<Shrunk> {
+    is_out_of_time: &dyn Fn() -> bool,
+) -> Option<MinimisedPlan> {
     let mut plan = plan.clone();
     plan.bug = run.bug.map(ToOwned::to_owned);
     plan.shows = Vec::new();
     plan.seeds = vec![run.seed];
     // Drop the minimum counts, which apply only to passing runs.
-    plan.expect = Expect {
+    plan.expect = RunExpectations {
         max_gap_ms: plan.expect.max_gap_ms,
-        ..Expect::default()
+        ..RunExpectations::default()
     };
-    let mut shrinking = Shrinking {
-        way: Way::of(&run),
+    let mut minimiser = PlanMinimiser {
+        signature: FailureSignature::of(&run),
         plan,
         run,
         options: options.clone(),
         jobs,
-        is_over,
+        is_out_of_time,
         runs: 0,
     };
-    if !is_over() {
-        shrinking.judge_briefly();
+    if !is_out_of_time() {
+        minimiser.use_brief_check_if_sufficient();
     }
-    for seeds in SEEDS {
-        while shrinking.round(seeds) {}
+    for seeds in SEEDS_PER_PHASE {
+        while minimiser.round(seeds) {}
     }
-    let Shrinking {
+    let PlanMinimiser {
         plan, run, runs, ..
-    } = shrinking;
+    } = minimiser;
     // Run the final plan with the caller's options, because the brief candidate runs have no explanation.
     let run = run::run(&Arc::new(plan.clone()), run.seed, options);
-    can_shrink(&run).then_some(Shrunk { plan, run, runs })
+    can_shrink(&run).then_some(MinimisedPlan { plan, run, runs })
 }
 
-struct Shrinking<'s> {
+struct PlanMinimiser<'s> {
     /// Smallest failing plan found so far.
     plan: Plan,
     /// Failing run of `plan`.
     run: Run,
     /// Signature of the original failure, which every smaller plan must reproduce.
-    way: Way,
+    signature: FailureSignature,
     options: Options,
     jobs: usize,
     /// Returns `true` when the time limit is reached. Called after each run.
-    is_over: &'s dyn Fn() -> bool,
+    is_out_of_time: &'s dyn Fn() -> bool,
     runs: u64,
 }
 
-impl Shrinking<'_> {
+impl PlanMinimiser<'_> {
     /// Switches to the faster check that skips the linearizability search, if that check still detects the failure.
-    fn judge_briefly(&mut self) {
+    fn use_brief_check_if_sufficient(&mut self) {
         let brief = Options {
             brief: true,
             ..self.options.clone()
         };
         let run = run::run(&Arc::new(self.plan.clone()), self.run.seed, &brief);
-        if self.is_same(&run) {
+        if self.has_same_failure(&run) {
             self.options = brief;
         }
     }
 
     /// Tries every removal and simplification. Returns `true` if the plan got smaller and there is time left.
     fn round(&mut self, seeds: u64) -> bool {
-        let mut smaller = false;
-        for part in cuts::PARTS {
-            let mut size = part.len(&self.plan);
+        let mut progressed = false;
+        for section in removal::SECTIONS {
+            let mut size = section.len(&self.plan);
             while size > 0 {
-                smaller |= self.pass(seeds, |plan| part.without_each(plan, size));
+                progressed |= self.pass(seeds, |plan| section.without_each_chunk(plan, size));
                 size /= 2;
             }
         }
-        for kind in plainer::KINDS {
-            smaller |= self.pass(seeds, kind);
+        for simplifier in simplification::SIMPLIFIERS {
+            progressed |= self.pass(seeds, simplifier);
         }
-        smaller && !(self.is_over)()
+        progressed && !(self.is_out_of_time)()
     }
 
     /// Repeatedly replaces the plan with the next failing plan that `candidates` derives from it. Returns whether the
     /// plan was replaced.
-    fn pass(&mut self, seeds: u64, smaller: impl Fn(&Plan) -> Vec<Plan>) -> bool {
+    fn pass(&mut self, seeds: u64, candidates: impl Fn(&Plan) -> Vec<Plan>) -> bool {
         let mut from = 0;
-        let mut any = false;
+        let mut progressed = false;
         // Continue at the same index: after a removal, the next candidate has moved into that position.
-        while !(self.is_over)()
-            && let Some(at) = self.first_failing(&smaller(&self.plan), from, seeds)
+        while !(self.is_out_of_time)()
+            && let Some(at) = self.adopt_first_failing(&candidates(&self.plan), from, seeds)
         {
             from = at;
-            any = true;
+            progressed = true;
         }
-        any
+        progressed
     }
 
     /// Adopts the first of `plans`, starting at index `from`, that reproduces the failure, and returns its index.
-    fn first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
-        let sound = plans.iter().enumerate().skip(from);
-        let sound = sound.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
-        let sound: Vec<(usize, Arc<Plan>)> = sound
+    fn adopt_first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
+        let valid = plans.iter().enumerate().skip(from);
+        let valid = valid.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
+        let valid: Vec<(usize, Arc<Plan>)> = valid
             .map(|(number, plan)| (number, Arc::new(plan.clone())))
             .collect();
-        let each = usize::try_from(seeds).expect("a few");
-        let first = self.run.seed;
-        let work = |number: usize| Work {
-            plan: Arc::clone(&sound[number / each].1),
-            seed: first.wrapping_add((number % each) as u64),
+        let seeds_per_plan = usize::try_from(seeds).expect("a few");
+        let first_seed = self.run.seed;
+        let work = |number: usize| RunSpec {
+            plan: Arc::clone(&valid[number / seeds_per_plan].1),
+            seed: first_seed.wrapping_add((number % seeds_per_plan) as u64),
             options: self.options.clone(),
         };
-        let (mut made, mut found) = (0, None);
-        run_each(sound.len() * each, work, self.jobs, |run| {
-            made += 1;
-            if self.is_same(&run) {
+        let (mut run_count, mut found) = (0, None);
+        run_each(valid.len() * seeds_per_plan, work, self.jobs, |run| {
+            run_count += 1;
+            if self.has_same_failure(&run) {
                 found = Some(run);
             }
-            if found.is_some() || (self.is_over)() {
+            if found.is_some() || (self.is_out_of_time)() {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
             }
         });
-        self.runs += made as u64;
+        self.runs += run_count as u64;
         let run = found?;
-        let (number, plan) = &sound[(made - 1) / each];
+        let (number, plan) = &valid[(run_count - 1) / seeds_per_plan];
         self.plan = Plan {
             seeds: vec![run.seed],
             ..Plan::clone(plan)
@@ -195,7 +197,7 @@ impl Shrinking<'_> {
     }
 
     /// Whether `run` has the same failure signature as the original run.
-    fn is_same(&self, run: &Run) -> bool {
-        Way::of(run) == self.way
+    fn has_same_failure(&self, run: &Run) -> bool {
+        FailureSignature::of(run) == self.signature
     }
 }

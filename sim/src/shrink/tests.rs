@@ -41,7 +41,7 @@ for_ms = 200
 "#;
 
 #[test]
-fn what_has_nothing_to_do_with_the_failure_goes() {
+fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     plan.check().unwrap();
     let options = Options {
@@ -52,7 +52,7 @@ fn what_has_nothing_to_do_with_the_failure_goes() {
     assert!(can_shrink(&first), "{}", first.verdict.sentence);
     let property = first.verdict.property.clone();
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST));
-    let Shrunk { plan, run, .. } = shrunk.expect("it fails each time");
+    let MinimisedPlan { plan, run, .. } = shrunk.expect("it fails each time");
     assert_eq!(run.verdict.property, property);
     assert_eq!(plan.bug.as_deref(), Some("nested-txn-unchecked/a"));
     let [alice] = &plan.clients[..] else {
@@ -76,28 +76,28 @@ fn what_has_nothing_to_do_with_the_failure_goes() {
 }
 
 #[test]
-fn whoever_has_no_more_time_gets_the_smallest_plan_so_far() {
+fn minimisation_returns_the_smallest_plan_so_far_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = Options {
         bug: Some(Bug::NestedTxnUncheckedA),
         ..Options::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
-    for (patience, is_smaller) in [(0, false), (12, true)] {
-        let asked = Cell::new(0);
-        let is_over = || {
-            asked.set(asked.get() + 1);
-            asked.get() > patience
+    for (max_polls, is_smaller) in [(0, false), (12, true)] {
+        let polls = Cell::new(0);
+        let is_out_of_time = || {
+            polls.set(polls.get() + 1);
+            polls.get() > max_polls
         };
-        let shrunk = shrink(&plan, first.clone(), &options, 1, &is_over).unwrap();
-        assert!(shrunk.runs <= patience, "{} runs", shrunk.runs);
+        let shrunk = shrink(&plan, first.clone(), &options, 1, &is_out_of_time).unwrap();
+        assert!(shrunk.runs <= max_polls, "{} runs", shrunk.runs);
         assert!(can_shrink(&shrunk.run));
         assert_eq!(shrunk.plan.calls() < plan.calls(), is_smaller);
     }
 }
 
 #[test]
-fn a_failure_that_does_not_come_again_gives_no_plan() {
+fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = Options::default();
     let mut run = crate::run::run(&Arc::new(plan.clone()), 1, &options);
@@ -109,7 +109,7 @@ fn a_failure_that_does_not_come_again_gives_no_plan() {
 /// With the planted bug, a user can still write and delete after the user's role is deleted. These are two different
 /// failures of the same property.
 #[test]
-fn a_failure_does_not_become_another_of_the_same_property() {
+fn minimisation_does_not_switch_to_another_failure_of_the_same_property() {
     let text = r#"
 version = 1
 name = "two-ways"
@@ -146,8 +146,13 @@ steps = [
         ..Options::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
-    let way = Way::of(&first);
+    let signature = FailureSignature::of(&first);
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST)).unwrap();
-    assert_eq!(Way::of(&shrunk.run), way, "{}", shrunk.run.verdict);
+    assert_eq!(
+        FailureSignature::of(&shrunk.run),
+        signature,
+        "{}",
+        shrunk.run.verdict
+    );
     assert!(shrunk.plan.calls() < plan.calls());
 }

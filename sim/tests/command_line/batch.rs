@@ -9,11 +9,15 @@ use std::process::Command;
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/batch");
 
 /// Number of shards into which these tests split the seeds.
-const SHARES: usize = 2;
+const SHARDS: usize = 2;
 
 /// Runs `script` with `shell` once per shard, with the environment variables that `shard_env` returns for that shard.
 /// Then asserts that the combined report covers all seeds.
-fn check(shell: &str, script: &str, task: impl Fn(usize) -> Vec<(&'static str, String)>) {
+fn assert_shards_cover_all_seeds(
+    shell: &str,
+    script: &str,
+    shard_env: impl Fn(usize) -> Vec<(&'static str, String)>,
+) {
     let scratch = tempfile::tempdir().unwrap();
     let programs = scratch.path().join("bin");
     fs::create_dir(&programs).unwrap();
@@ -21,7 +25,7 @@ fn check(shell: &str, script: &str, task: impl Fn(usize) -> Vec<(&'static str, S
     symlink(program, programs.join("gatehouse-sim")).unwrap();
     let path = std::env::var("PATH").unwrap();
     let reports = scratch.path().join("reports");
-    for share in 0..SHARES {
+    for shard in 0..SHARDS {
         let output = Command::new(shell)
             .args(["-c", script])
             .current_dir(scratch.path())
@@ -29,41 +33,41 @@ fn check(shell: &str, script: &str, task: impl Fn(usize) -> Vec<(&'static str, S
             .env("SEEDS", "1..4")
             .env("MINUTES", "5")
             .env("REPORTS", &reports)
-            .envs(task(share))
+            .envs(shard_env(shard))
             .output()
             .unwrap();
         // Exit code 5 (incomplete coverage) is expected with so few seeds.
         let code = output.status.code();
         assert!(matches!(code, Some(0 | 5)), "{code:?}: {}", stderr(&output));
     }
-    let sum = simulate(&reports, &["report", reports.to_str().unwrap()]);
+    let summary = simulate(&reports, &["report", reports.to_str().unwrap()]);
     let line = "fuzz-default       4  ok 4";
-    assert!(stdout(&sum).contains(line), "{}", stdout(&sum));
+    assert!(stdout(&summary).contains(line), "{}", stdout(&summary));
 }
 
 #[test]
-fn a_slurm_array_shares_the_seeds() {
+fn slurm_array_script_splits_the_seeds_across_tasks() {
     let script = fs::read_to_string(format!("{FOLDER}/slurm.sh")).unwrap();
-    check("bash", &script, |share| {
+    assert_shards_cover_all_seeds("bash", &script, |shard| {
         vec![
-            ("SLURM_ARRAY_TASK_ID", (share + 1).to_string()),
-            ("SLURM_ARRAY_TASK_COUNT", SHARES.to_string()),
+            ("SLURM_ARRAY_TASK_ID", (shard + 1).to_string()),
+            ("SLURM_ARRAY_TASK_COUNT", SHARDS.to_string()),
         ]
     });
 }
 
 #[test]
-fn a_kubernetes_job_shares_the_seeds() {
+fn kubernetes_job_splits_the_seeds_across_pods() {
     let job = fs::read_to_string(format!("{FOLDER}/kubernetes.yaml")).unwrap();
     let script = job.split_once("- |\n").unwrap().1;
     let indent = " ".repeat(14);
     let lines = script.lines().map_while(|line| line.strip_prefix(&indent));
     let script: Vec<&str> = lines.collect();
     assert!(!script.is_empty());
-    check("sh", &script.join("\n"), |share| {
+    assert_shards_cover_all_seeds("sh", &script.join("\n"), |shard| {
         vec![
-            ("JOB_COMPLETION_INDEX", share.to_string()),
-            ("SHARES", SHARES.to_string()),
+            ("JOB_COMPLETION_INDEX", shard.to_string()),
+            ("SHARES", SHARDS.to_string()),
         ]
     });
     // The number of shards must equal the number of pods.
@@ -73,16 +77,16 @@ fn a_kubernetes_job_shares_the_seeds() {
 }
 
 #[test]
-fn the_nightly_workflow_has_a_machine_for_each_share() {
+fn nightly_workflow_has_one_matrix_job_per_shard() {
     let file = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../.github/workflows/nightly.yml"
     );
     let workflow = fs::read_to_string(file).unwrap();
-    let shares = workflow.split_once("share: [").unwrap().1;
-    let shares: Vec<&str> = shares.split_once(']').unwrap().0.split(", ").collect();
-    let expected: Vec<String> = (1..=shares.len()).map(|share| share.to_string()).collect();
-    assert_eq!(shares, expected);
-    let taken = format!("\"${{{{ matrix.share }}}}/{}\"", shares.len());
-    assert!(workflow.contains(&taken), "{taken}");
+    let shards = workflow.split_once("share: [").unwrap().1;
+    let shards: Vec<&str> = shards.split_once(']').unwrap().0.split(", ").collect();
+    let expected: Vec<String> = (1..=shards.len()).map(|shard| shard.to_string()).collect();
+    assert_eq!(shards, expected);
+    let shard_argument = format!("\"${{{{ matrix.share }}}}/{}\"", shards.len());
+    assert!(workflow.contains(&shard_argument), "{shard_argument}");
 }

@@ -1,10 +1,10 @@
 //! Command-line tests for generated plans: running, replaying, resuming, minimising and reporting.
 
-use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
+use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
 
 #[test]
-fn drawn_plans_are_run_replayed_and_compared() {
+fn generated_plans_have_the_same_hash_when_sharded_replayed_or_rerun() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = "fuzz --seeds 1..3 --profile disk --format json";
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
@@ -12,10 +12,10 @@ fn drawn_plans_are_run_replayed_and_compared() {
     assert_eq!(runs.status.code(), Some(0), "{}", stdout(&runs));
     let lines = json_lines(&runs);
     assert_eq!(lines.len(), 3);
-    let share = [&fuzz[..], &["--shard", "2/2"]].concat();
-    let share = json_lines(&simulate(report.path(), &share));
-    assert_eq!(share.len(), 1);
-    assert_eq!(share[0]["trace_hash"], lines[1]["trace_hash"]);
+    let shard = [&fuzz[..], &["--shard", "2/2"]].concat();
+    let shard = json_lines(&simulate(report.path(), &shard));
+    assert_eq!(shard.len(), 1);
+    assert_eq!(shard[0]["trace_hash"], lines[1]["trace_hash"]);
     let replay = ["replay", "2", "--profile", "disk", "--format", "json"];
     let again = simulate(report.path(), &replay);
     assert_eq!(json_lines(&again)[0]["trace_hash"], lines[1]["trace_hash"]);
@@ -27,7 +27,7 @@ fn drawn_plans_are_run_replayed_and_compared() {
 }
 
 #[test]
-fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
+fn failing_generated_plan_is_saved_and_replays_without_a_seed_argument() {
     let report = tempfile::tempdir().unwrap();
     let bug = ["--bug", "stale-member-check/a", "--format", "json"];
     let fuzz = [&["fuzz", "--seeds", "1..40", "--profile", "auth"], &bug[..]].concat();
@@ -46,7 +46,7 @@ fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
 }
 
 /// The checker's descriptions of the v2 API anomalies that `docs/v2.md` lists as possible in etcd.
-const OVER_V2: [&str; 7] = [
+const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
     "a member had not heard that authentication is on",
@@ -57,17 +57,17 @@ const OVER_V2: [&str; 7] = [
 ];
 
 #[test]
-fn drawn_plans_meet_all_that_goes_wrong_where_members_decide_alone() {
+fn fuzzing_finds_every_v2_anomaly_when_members_check_auth_locally() {
     let report = tempfile::tempdir().unwrap();
-    let mut missing = OVER_V2.to_vec();
+    let mut missing = V2_ANOMALIES.to_vec();
     for first in (1..500).step_by(20) {
         let seeds = format!("{first}..{}", first + 19);
         let fuzz = ["fuzz", "--profile", "v2", "--seeds", &seeds, "--no-shrink"];
         let bug = ["--bug", "v2-decided-by-receiver", "--format", "json"];
         let runs = json_lines(&simulate(report.path(), &[&fuzz[..], &bug].concat()));
-        let said = runs.iter().filter_map(|run| run["sentence"].as_str());
-        let said: Vec<&str> = said.collect();
-        missing.retain(|name| !said.iter().any(|said| said.contains(name)));
+        let sentences = runs.iter().filter_map(|run| run["sentence"].as_str());
+        let sentences: Vec<&str> = sentences.collect();
+        missing.retain(|name| !sentences.iter().any(|sentences| sentences.contains(name)));
         if missing.is_empty() {
             return;
         }
@@ -76,7 +76,7 @@ fn drawn_plans_meet_all_that_goes_wrong_where_members_decide_alone() {
 }
 
 #[test]
-fn what_no_plan_can_be_drawn_from_is_exit_2() {
+fn invalid_arguments_for_generated_plans_exit_2() {
     let report = tempfile::tempdir().unwrap();
     let rows: [(&[&str], &str); 7] = [
         (
@@ -103,15 +103,15 @@ fn what_no_plan_can_be_drawn_from_is_exit_2() {
         ),
     ];
     for (arguments, reason) in rows {
-        is_refused(report.path(), arguments, reason);
+        assert_rejected(report.path(), arguments, reason);
     }
 }
 
 /// Arguments that select JSON output and a planted bug that many generated plans detect.
-const BUG: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
+const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
 
 #[test]
-fn a_session_that_was_broken_off_goes_on() {
+fn fuzz_resumes_from_a_truncated_results_file() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = |seeds: &str, more: &[&str]| {
         let arguments = [&["fuzz", "--seeds", seeds, "--format", "json"], more].concat();
@@ -123,8 +123,8 @@ fn a_session_that_was_broken_off_goes_on() {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     assert_eq!(lines.len(), 4);
     // Simulate a crash while the third result was being written.
-    let broken = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
-    std::fs::write(&results, broken).unwrap();
+    let truncated = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
+    std::fs::write(&results, truncated).unwrap();
     let rest = json_lines(&fuzz("1..4", &["--resume"]));
     let hashes = |lines: &[serde_json::Value]| -> Vec<serde_json::Value> {
         lines
@@ -137,36 +137,36 @@ fn a_session_that_was_broken_off_goes_on() {
         std::fs::read_to_string(&results).unwrap().lines().count(),
         4
     );
-    let refused = |seeds, reason| {
+    let assert_resume_rejected = |seeds, reason| {
         let arguments = ["fuzz", "--seeds", seeds, "--format", "json", "--resume"];
-        is_refused(report.path(), &arguments, reason);
+        assert_rejected(report.path(), &arguments, reason);
     };
-    refused("2..4", "has the results of other seeds, such as 1");
+    assert_resume_rejected("2..4", "has the results of other seeds, such as 1");
     let fewer = fuzz("1..2", &["--resume"]);
     assert!(json_lines(&fewer).is_empty(), "{}", stdout(&fewer));
     let text = std::fs::read_to_string(&results).unwrap();
     let mut first: serde_json::Value = serde_json::from_str(lines[0]).unwrap();
     first["commit"] = "abc1234".into();
     std::fs::write(&results, text.replace(lines[0], &format!("{first}\n"))).unwrap();
-    refused("1..4", "has the results of commit abc1234, and this is");
+    assert_resume_rejected("1..4", "has the results of commit abc1234, and this is");
     std::fs::write(&results, text).unwrap();
     // The report on the whole session has no failure, but four seeds do not reach every coverage point.
-    let sum = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
-    assert_eq!(sum.status.code(), Some(5), "{}", stderr(&sum));
+    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_eq!(summary.status.code(), Some(5), "{}", stderr(&summary));
     assert!(
-        stdout(&sum).contains("fuzz-default       4  ok 4"),
+        stdout(&summary).contains("fuzz-default       4  ok 4"),
         "{}",
-        stdout(&sum)
+        stdout(&summary)
     );
     assert!(
-        stdout(&sum).contains("marks that no run reached: "),
+        stdout(&summary).contains("marks that no run reached: "),
         "{}",
-        stdout(&sum)
+        stdout(&summary)
     );
 }
 
 #[test]
-fn a_second_session_on_the_same_results_is_exit_2() {
+fn second_fuzz_session_on_a_locked_results_file_exits_2() {
     let report = tempfile::tempdir().unwrap();
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
@@ -174,12 +174,12 @@ fn a_second_session_on_the_same_results_is_exit_2() {
     let reason = "fuzz-default.runs.jsonl: another session writes its results there";
     for more in [&["--format", "json"][..], &["--resume"]] {
         let fuzz = [&["fuzz", "--seed", "1"], more].concat();
-        is_refused(report.path(), &fuzz, reason);
+        assert_rejected(report.path(), &fuzz, reason);
     }
 }
 
 #[test]
-fn an_interrupted_session_ends_with_what_it_has() {
+fn fuzz_saves_its_results_and_exits_0_on_sigint() {
     use std::io::BufRead as _;
     use std::process::Stdio;
     let report = tempfile::tempdir().unwrap();
@@ -199,7 +199,7 @@ fn an_interrupted_session_ends_with_what_it_has() {
         .status()
         .unwrap();
     assert!(sent.success());
-    let told = 1 + lines.map(Result::unwrap).count();
+    let printed = 1 + lines.map(Result::unwrap).count();
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert!(
@@ -208,22 +208,22 @@ fn an_interrupted_session_ends_with_what_it_has() {
         stderr(&output)
     );
     let results = std::fs::read_to_string(report.path().join("fuzz-default.runs.jsonl")).unwrap();
-    assert_eq!(results.lines().count(), told);
+    assert_eq!(results.lines().count(), printed);
 }
 
 #[test]
-fn a_planted_bug_is_found_by_chance_and_its_plan_made_smaller() {
+fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     let report = tempfile::tempdir().unwrap();
     let found = simulate(
         report.path(),
-        &["bugs", "--random", BUG[1], "--format", "json"],
+        &["bugs", "--random", BUG_ARGS[1], "--format", "json"],
     );
     assert_eq!(found.status.code(), Some(0), "{}", stdout(&found));
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
     assert_eq!(line["seeds_to_find"], line["seed"]);
     let seed = line["seed"].to_string();
-    let shrink = [&["shrink", &seed, "--profile", "auth"], &BUG[..]].concat();
+    let shrink = [&["shrink", &seed, "--profile", "auth"], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
     let line = &json_lines(&shrunk)[0];

@@ -1,7 +1,7 @@
 //! Command-line tests for history files, including those of other systems: detection of the model, and checking many
 //! files at once.
 
-use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
+use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::io::Write as _;
 use std::process::Stdio;
 
@@ -9,15 +9,19 @@ use std::process::Stdio;
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]
-fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
+fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
     let report = tempfile::tempdir().unwrap();
     let stale = format!("{EXAMPLES}/stale-read.edn");
-    let guessed = simulate(report.path(), &["check", &stale]);
-    assert_eq!(guessed.status.code(), Some(1), "{}", stderr(&guessed));
+    let inferred = simulate(report.path(), &["check", &stale]);
+    assert_eq!(inferred.status.code(), Some(1), "{}", stderr(&inferred));
     let said = format!("{stale}: EDN, taken for register, 4 calls: violation LIN: ");
-    assert!(stdout(&guessed).starts_with(&said), "{}", stdout(&guessed));
+    assert!(
+        stdout(&inferred).starts_with(&said),
+        "{}",
+        stdout(&inferred)
+    );
     let named = "\n      process 2: read 1 (lines 9 to 10)\n";
-    assert!(stdout(&guessed).contains(named), "{}", stdout(&guessed));
+    assert!(stdout(&inferred).contains(named), "{}", stdout(&inferred));
     let arguments = [
         "check",
         "--model",
@@ -34,9 +38,9 @@ fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
     assert_eq!(line["verdict"], "violation");
     assert_eq!(line["ops"], 4);
     let refused = format!("{stale}:2:32: the model kv does not know `:write`");
-    is_refused(report.path(), &["check", "--model", "kv", &stale], &refused);
+    assert_rejected(report.path(), &["check", "--model", "kv", &stale], &refused);
     let unknown = "there is no such model, only register, cas-register, kv";
-    is_refused(
+    assert_rejected(
         report.path(),
         &["check", "--model", "queue", &stale],
         unknown,
@@ -44,37 +48,37 @@ fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
 }
 
 #[test]
-fn files_and_folders_are_judged_together_and_the_worst_decides() {
+fn check_handles_many_paths_and_exits_with_the_worst_result() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
-    let own = report.path().to_str().unwrap();
-    let all = simulate(report.path(), &["check", own, EXAMPLES]);
+    let report_dir = report.path().to_str().unwrap();
+    let all = simulate(report.path(), &["check", report_dir, EXAMPLES]);
     assert_eq!(all.status.code(), Some(1), "{}", stderr(&all));
     let last = "14 histories: 7 ok, 7 violation\n";
     assert!(stdout(&all).ends_with(last), "{}", stdout(&all));
     let history = report.path().join("single-member-1.jsonl");
     let history = history.to_str().unwrap();
     let arguments = ["check", "--model", "kv", history];
-    is_refused(report.path(), &arguments, "judged without --model");
+    assert_rejected(report.path(), &arguments, "judged without --model");
     // An unreadable file is reported, and the remaining files are still checked.
     let broken = report.path().join("broken.edn");
     std::fs::write(&broken, "{:process 0\n :type}").unwrap();
-    let right = format!("{EXAMPLES}/late-write.edn");
-    let mixed = simulate(report.path(), &["check", own, &right]);
+    let correct = format!("{EXAMPLES}/late-write.edn");
+    let mixed = simulate(report.path(), &["check", report_dir, &correct]);
     assert_eq!(mixed.status.code(), Some(2));
-    let said = format!(
+    let expected = format!(
         "gatehouse-sim: {}:2:2: `:type` has no value",
         broken.display()
     );
-    assert!(stderr(&mixed).starts_with(&said), "{}", stderr(&mixed));
+    assert!(stderr(&mixed).starts_with(&expected), "{}", stderr(&mixed));
     let last = "3 histories: 2 ok, 1 unreadable\n";
     assert!(stdout(&mixed).ends_with(last), "{}", stdout(&mixed));
     let none = "scenarios: no history in this directory";
-    is_refused(report.path(), &["check", "scenarios"], none);
+    assert_rejected(report.path(), &["check", "scenarios"], none);
 }
 
 #[test]
-fn a_history_comes_through_a_pipe_as_well() {
+fn check_reads_a_history_from_a_pipe() {
     let report = tempfile::tempdir().unwrap();
     let mut child = command(report.path(), &["check", "/dev/stdin"])
         .stdin(Stdio::piped())
@@ -93,11 +97,11 @@ fn a_history_comes_through_a_pipe_as_well() {
 }
 
 #[test]
-fn a_history_that_got_stuck_is_told_from_one_that_ended() {
+fn check_distinguishes_stuck_completed_and_old_format_histories() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
-    let ended = "whether all went on";
-    for (limit_ms, code, said) in [
+    let unknown_end_note = "whether all went on";
+    for (limit_ms, code, expected) in [
         (60_000, 0, ": ok"),
         (100, 3, ": stuck P17: the run was not over"),
     ] {
@@ -121,8 +125,12 @@ fn a_history_that_got_stuck_is_told_from_one_that_ended() {
         let history = json_lines(&run)[0]["history"].as_str().unwrap().to_owned();
         let checked = simulate(report.path(), &["check", &history]);
         assert_eq!(checked.status.code(), Some(code), "{}", stdout(&checked));
-        assert!(stdout(&checked).contains(said), "{}", stdout(&checked));
-        assert!(!stdout(&checked).contains(ended), "{}", stdout(&checked));
+        assert!(stdout(&checked).contains(expected), "{}", stdout(&checked));
+        assert!(
+            !stdout(&checked).contains(unknown_end_note),
+            "{}",
+            stdout(&checked)
+        );
         if code != 0 {
             continue;
         }
@@ -140,14 +148,18 @@ fn a_history_that_got_stuck_is_told_from_one_that_ended() {
         )
         .unwrap();
         let checked = simulate(report.path(), &["check", older.to_str().unwrap()]);
-        assert!(stdout(&checked).contains(ended), "{}", stdout(&checked));
+        assert!(
+            stdout(&checked).contains(unknown_end_note),
+            "{}",
+            stdout(&checked)
+        );
     }
 }
 
 #[test]
-fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
+fn report_summarises_a_directory_and_writes_one_page_per_history() {
     let report = tempfile::tempdir().unwrap();
-    let own = report.path().to_str().unwrap();
+    let report_dir = report.path().to_str().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let bug = [
         "run",
@@ -158,15 +170,19 @@ fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
         "1",
     ];
     simulate(report.path(), &bug);
-    let sum = simulate(report.path(), &["report", own]);
-    assert_eq!(sum.status.code(), Some(0), "{}", stderr(&sum));
-    for said in [
+    let summary = simulate(report.path(), &["report", report_dir]);
+    assert_eq!(summary.status.code(), Some(0), "{}", stderr(&summary));
+    for expected in [
         "single-member ",
         "ok 1",
         "new-enemy +serializable-no-recheck/a",
         "violation 1",
     ] {
-        assert!(stdout(&sum).contains(said), "{said}: {}", stdout(&sum));
+        assert!(
+            stdout(&summary).contains(expected),
+            "{expected}: {}",
+            stdout(&summary)
+        );
     }
     for name in ["single-member-1", "new-enemy-1-serializable-no-recheck-a"] {
         assert!(
@@ -176,11 +192,11 @@ fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
     }
     let empty = tempfile::tempdir().unwrap();
     let path = empty.path().to_str().unwrap();
-    is_refused(report.path(), &["report", path], "nor histories in it");
+    assert_rejected(report.path(), &["report", path], "nor histories in it");
 }
 
 #[test]
-fn a_scenario_is_found_by_name_beside_a_folder_of_that_name() {
+fn scenario_name_resolves_even_if_a_directory_has_the_same_name() {
     let report = tempfile::tempdir().unwrap();
     let here = tempfile::tempdir().unwrap();
     let scenarios = here.path().join("scenarios");

@@ -51,7 +51,7 @@ const LOGIN: &str = "scenarios/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/single-member.toml";
 
 #[test]
-fn run_prints_a_json_line_a_run_and_keeps_the_first_history() {
+fn run_prints_one_json_line_per_run_and_saves_the_first_history() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -90,21 +90,21 @@ fn run_prints_a_json_line_a_run_and_keeps_the_first_history() {
             .unwrap()
     );
     assert_eq!(lines[1]["history"], serde_json::Value::Null);
-    let judged = simulate(report.path(), &["check", history]);
-    assert_eq!(judged.status.code(), Some(0), "{}", stdout(&judged));
+    let checked = simulate(report.path(), &["check", history]);
+    assert_eq!(checked.status.code(), Some(0), "{}", stdout(&checked));
     assert!(
-        stdout(&judged).contains("calls: ok\n"),
+        stdout(&checked).contains("calls: ok\n"),
         "{}",
-        stdout(&judged)
+        stdout(&checked)
     );
     let commit = lines[0]["commit"]
         .as_str()
-        .map(|it| format!("commit: {it}\n"));
-    assert!(stdout(&judged).ends_with(&commit.unwrap_or_default()));
+        .map(|hash| format!("commit: {hash}\n"));
+    assert!(stdout(&checked).ends_with(&commit.unwrap_or_default()));
 }
 
 #[test]
-fn a_planted_bug_is_found_with_exit_0_and_a_violation() {
+fn detected_planted_bug_reports_a_violation_and_exits_0() {
     let report = tempfile::tempdir().unwrap();
     let bug = "authn-changepw-toctou/a";
     let output = simulate(
@@ -127,13 +127,13 @@ fn a_planted_bug_is_found_with_exit_0_and_a_violation() {
     assert_eq!(line["property"], "P6");
     assert_eq!(line["bug"], bug);
     // The history names its planted bug, so `check` also treats the violation as expected.
-    let judged = simulate(report.path(), &["check", line["history"].as_str().unwrap()]);
-    assert_eq!(judged.status.code(), Some(0));
-    assert!(String::from_utf8_lossy(&judged.stdout).contains("violation P6"));
+    let checked = simulate(report.path(), &["check", line["history"].as_str().unwrap()]);
+    assert_eq!(checked.status.code(), Some(0));
+    assert!(String::from_utf8_lossy(&checked.stdout).contains("violation P6"));
 }
 
 #[test]
-fn a_planted_bug_that_is_not_found_is_exit_1() {
+fn undetected_planted_bug_exits_1() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -152,14 +152,14 @@ fn a_planted_bug_that_is_not_found_is_exit_1() {
     let history = report
         .path()
         .join("single-member-1-authn-changepw-toctou-b.jsonl");
-    let judged = simulate(report.path(), &["check", history.to_str().unwrap()]);
-    assert_eq!(judged.status.code(), Some(1), "{}", stdout(&judged));
+    let checked = simulate(report.path(), &["check", history.to_str().unwrap()]);
+    assert_eq!(checked.status.code(), Some(1), "{}", stdout(&checked));
     let missed = "this history does not show the planted bug authn-changepw-toctou/b";
-    assert!(stdout(&judged).contains(missed), "{}", stdout(&judged));
+    assert!(stdout(&checked).contains(missed), "{}", stdout(&checked));
 }
 
 #[test]
-fn bugs_prints_a_line_a_switch() {
+fn bugs_command_prints_one_line_per_bug_variant() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -184,7 +184,7 @@ fn bugs_prints_a_line_a_switch() {
 }
 
 #[test]
-fn replay_repeats_the_run_with_a_log_on_stderr() {
+fn replay_reproduces_the_trace_hash_and_logs_to_stderr_if_verbose() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -212,7 +212,7 @@ fn replay_repeats_the_run_with_a_log_on_stderr() {
 }
 
 #[test]
-fn twice_compares_two_processes() {
+fn twice_command_compares_trace_hashes_across_two_processes() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(report.path(), &["twice", SINGLE, LOGIN, "--seeds", "1..2"]);
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
@@ -223,7 +223,7 @@ fn twice_compares_two_processes() {
 }
 
 #[test]
-fn bad_input_is_exit_2_with_a_reason() {
+fn invalid_input_exits_2_with_an_error_message() {
     let report = tempfile::tempdir().unwrap();
     let broken = report.path().join("broken.toml");
     std::fs::write(&broken, "version = 1\nname = \"x\"\nmembers = 3\n").unwrap();
@@ -273,12 +273,12 @@ fn bad_input_is_exit_2_with_a_reason() {
         ),
     ];
     for (arguments, reason) in rows {
-        is_refused(report.path(), arguments, reason);
+        assert_rejected(report.path(), arguments, reason);
     }
 }
 
 #[test]
-fn a_scenario_goes_by_its_name_where_no_such_file_is() {
+fn run_accepts_a_scenario_name_instead_of_a_path() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "single-member", "--seed", "1", "--format", "json"];
     let run = simulate(report.path(), &arguments);
@@ -287,7 +287,7 @@ fn a_scenario_goes_by_its_name_where_no_such_file_is() {
 }
 
 #[test]
-fn scenarios_are_listed_and_written_out_and_change_nobodys_files() {
+fn scenarios_are_listed_and_exported_without_overwriting_modified_files() {
     let report = tempfile::tempdir().unwrap();
     let listed = simulate(report.path(), &["scenarios", "--format", "json"]);
     let names = json_lines(&listed);
@@ -299,19 +299,19 @@ fn scenarios_are_listed_and_written_out_and_change_nobodys_files() {
         assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         assert_eq!(stdout(&output).lines().count(), names.len());
     }
-    let own = directory.join("token-lag.toml");
+    let exported = directory.join("token-lag.toml");
     let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/token-lag.toml");
-    let text = std::fs::read_to_string(&own).unwrap();
+    let text = std::fs::read_to_string(&exported).unwrap();
     assert_eq!(text, std::fs::read_to_string(original).unwrap());
-    std::fs::write(&own, "changed").unwrap();
+    std::fs::write(&exported, "changed").unwrap();
     let refused = simulate(report.path(), &export);
     assert_eq!(refused.status.code(), Some(2));
     let reason = "token-lag.toml: File exists (os error 17), and says something else";
     assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
-    assert_eq!(std::fs::read_to_string(&own).unwrap(), "changed");
+    assert_eq!(std::fs::read_to_string(&exported).unwrap(), "changed");
 }
 
-fn is_refused(report: &Path, arguments: &[&str], reason: &str) {
+fn assert_rejected(report: &Path, arguments: &[&str], reason: &str) {
     let output = simulate(report, arguments);
     assert_eq!(output.status.code(), Some(2), "{arguments:?}");
     assert!(
@@ -323,7 +323,7 @@ fn is_refused(report: &Path, arguments: &[&str], reason: &str) {
 }
 
 #[test]
-fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
+fn history_naming_an_unknown_planted_bug_exits_2() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -331,9 +331,9 @@ fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
     );
     let history = json_lines(&run)[0]["history"].as_str().unwrap().to_owned();
     let text = std::fs::read_to_string(&history).unwrap();
-    let mistaken = text.replacen("\"bug\":null", "\"bug\":\"token-activaton-lag\"", 1);
-    assert_ne!(mistaken, text);
-    std::fs::write(&history, mistaken).unwrap();
+    let misspelt = text.replacen("\"bug\":null", "\"bug\":\"token-activaton-lag\"", 1);
+    assert_ne!(misspelt, text);
+    std::fs::write(&history, misspelt).unwrap();
     let output = simulate(report.path(), &["check", &history]);
     assert_eq!(output.status.code(), Some(2));
     let reason = "bug: there is no planted bug \"token-activaton-lag\"; did you mean \"token-activation-lag\"?";
@@ -342,7 +342,7 @@ fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
 }
 
 #[test]
-fn a_damaged_history_is_exit_2_with_its_place() {
+fn corrupt_history_exits_2_and_reports_the_error_position() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -409,14 +409,14 @@ fn a_damaged_history_is_exit_2_with_its_place() {
         let output = simulate(report.path(), &["check", &history]);
         assert_eq!(output.status.code(), Some(2), "{name}");
         assert_eq!(stdout(&output), "", "{name}");
-        let talk = stderr(&output);
-        assert!(talk.contains(&format!("{history}:")), "{name}: {talk}");
-        assert!(talk.contains(reason), "{name}: {talk}");
+        let errors = stderr(&output);
+        assert!(errors.contains(&format!("{history}:")), "{name}: {errors}");
+        assert!(errors.contains(reason), "{name}: {errors}");
     }
 }
 
 #[test]
-fn a_reader_that_leaves_is_told_nothing_but_it_is_no_success() {
+fn broken_stdout_pipe_exits_2_without_an_error_message() {
     use std::io::Read as _;
     use std::process::Stdio;
     let report = tempfile::tempdir().unwrap();
@@ -432,24 +432,24 @@ fn a_reader_that_leaves_is_told_nothing_but_it_is_no_success() {
         .spawn()
         .unwrap();
     drop(child.stdout.take());
-    let mut talk = String::new();
+    let mut errors = String::new();
     child
         .stderr
         .take()
         .unwrap()
-        .read_to_string(&mut talk)
+        .read_to_string(&mut errors)
         .unwrap();
     // The unread output may have contained a violation, so the exit code must not be 0.
     assert_eq!(child.wait().unwrap().code(), Some(2));
     // The only line on stderr is the announcement of the planned runs.
     assert!(
-        talk.starts_with("4 runs, ") && talk.lines().count() == 1,
-        "{talk}"
+        errors.starts_with("4 runs, ") && errors.lines().count() == 1,
+        "{errors}"
     );
 }
 
 #[test]
-fn the_planted_bugs_are_listed_where_it_is_said() {
+fn bugs_help_lists_the_planted_bugs() {
     let report = tempfile::tempdir().unwrap();
     let help = stdout(&simulate(report.path(), &["bugs", "--help"]));
     for name in [
@@ -462,7 +462,7 @@ fn the_planted_bugs_are_listed_where_it_is_said() {
 }
 
 #[test]
-fn what_is_no_file_is_refused_and_not_waited_for() {
+fn fifos_sockets_devices_and_directories_are_rejected_without_blocking() {
     use std::io::Write as _;
     let report = tempfile::tempdir().unwrap();
     let fifo = report.path().join("fifo");
@@ -472,7 +472,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     let socket = report.path().join("socket");
     let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
     let socket = socket.to_str().unwrap();
-    for (path, what) in [
+    for (path, reason) in [
         (fifo, "a FIFO, not a file"),
         (socket, "a socket, not a file"),
         ("/dev/zero", "a device, not a file"),
@@ -484,8 +484,8 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
             }
             let output = simulate(report.path(), &[name, path]);
             assert_eq!(output.status.code(), Some(2), "{name} {path}");
-            let said = format!("gatehouse-sim: {path}: {what}\n");
-            assert_eq!(stderr(&output), said, "{name} {path}");
+            let expected = format!("gatehouse-sim: {path}: {reason}\n");
+            assert_eq!(stderr(&output), expected, "{name} {path}");
         }
     }
     // `/dev/stdin` is accepted even if it is a pipe.
@@ -501,7 +501,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
 }
 
 /// Short argument lists for the commands, each of which produces output on stdout.
-const EACH: [&[&str]; 7] = [
+const COMMANDS_WITH_OUTPUT: [&[&str]; 7] = [
     &["run", SINGLE, "--seed", "1"],
     &["replay", SINGLE, "--seed", "1"],
     &["twice", SINGLE, "--seed", "1"],
@@ -512,47 +512,54 @@ const EACH: [&[&str]; 7] = [
 ];
 
 #[test]
-fn an_output_that_cannot_be_written_is_exit_2() {
+fn closed_or_full_stdout_exits_2() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let history = report.path().join("single-member-1.jsonl");
-    for arguments in EACH {
+    for arguments in COMMANDS_WITH_OUTPUT {
         for (redirection, reason) in [
             (">&-", "stdout is closed, so that no result could be told"),
             (">/dev/full", "No space left on device"),
         ] {
-            let whole = command(report.path(), arguments);
+            let direct = command(report.path(), arguments);
             let mut shell = Command::new("sh");
             shell
                 .args(["-c", &format!("exec \"$0\" \"$@\" {redirection}")])
-                .arg(whole.get_program())
-                .args(whole.get_args())
-                .current_dir(whole.get_current_dir().unwrap());
+                .arg(direct.get_program())
+                .args(direct.get_args())
+                .current_dir(direct.get_current_dir().unwrap());
             if arguments[0] == "check" {
                 shell.arg(&history);
             }
             let output = shell.output().unwrap();
-            let talk = stderr(&output);
+            let errors = stderr(&output);
             assert_eq!(
                 output.status.code(),
                 Some(2),
-                "{arguments:?} {redirection}: {talk}"
+                "{arguments:?} {redirection}: {errors}"
             );
-            assert!(talk.contains(reason), "{arguments:?} {redirection}: {talk}");
+            assert!(
+                errors.contains(reason),
+                "{arguments:?} {redirection}: {errors}"
+            );
         }
     }
 }
 
 #[test]
-fn a_report_directory_of_no_use_is_refused_before_anything_runs() {
+fn unusable_report_directory_is_rejected_before_any_run() {
     let report = tempfile::tempdir().unwrap();
     let file = report.path().join("file");
     std::fs::write(&file, "").unwrap();
     for arguments in [&["run", "--all"][..], &["replay", "1"]] {
         let output = simulate(&file, arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
-        let said = format!("gatehouse-sim: {}: ", file.display());
-        assert!(stderr(&output).starts_with(&said), "{}", stderr(&output));
+        let expected = format!("gatehouse-sim: {}: ", file.display());
+        assert!(
+            stderr(&output).starts_with(&expected),
+            "{}",
+            stderr(&output)
+        );
         assert_eq!(stdout(&output), "", "{arguments:?}");
     }
     let left: Vec<_> = std::fs::read_dir(report.path()).unwrap().collect();

@@ -1,11 +1,11 @@
 //! The standard gRPC health service (`grpc.health.v1.Health`), which load balancers and probes call without
 //! credentials. It only reports whether the member serves calls at all. `/readyz` has the detailed checks.
 
-use super::handled::{Answers, begun, ended, followed};
-use super::lasting::lasting;
+use super::call_metrics::{ResponseStream, record_end, record_start, record_stream_end};
+use super::interruptible::interruptible_stream;
 use super::status::unknown_service;
 use crate::api::service::Api;
-use crate::metrics::Method;
+use crate::metrics::RpcMethod;
 use futures_util::future::ready;
 use futures_util::stream::{self, StreamExt as _, once, unfold};
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 /// Service name that means the server as a whole. As in etcd, it is the only known name.
 const WHOLE_SERVER: &str = "";
 
-const CHECK: Method = Method::of(SERVICE_NAME, "Check");
-const WATCH: Method = Method::of(SERVICE_NAME, "Watch");
+const CHECK: RpcMethod = RpcMethod::of(SERVICE_NAME, "Check");
+const WATCH: RpcMethod = RpcMethod::of(SERVICE_NAME, "Watch");
 
 pub(super) struct HealthService(pub(super) Arc<Api>);
 
@@ -28,48 +28,53 @@ impl Health for HealthService {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
-        let handling = begun(&self.0, CHECK, &request);
+        let handling = record_start(&self.0, CHECK, &request);
         let answer = match request.get_ref().service.as_str() {
-            WHOLE_SERVER => Ok(Response::new(health(serving(self.0.is_serving())))),
+            WHOLE_SERVER => Ok(Response::new(health_response(serving_status(
+                self.0.is_serving(),
+            )))),
             _ => Err(unknown_service()),
         };
-        ended(handling, answer)
+        record_end(handling, answer)
     }
 
-    type WatchStream = Answers<HealthCheckResponse>;
+    type WatchStream = ResponseStream<HealthCheckResponse>;
 
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let handling = begun(&self.0, WATCH, &request);
+        let handling = record_start(&self.0, WATCH, &request);
         let answers: Self::WatchStream = if request.get_ref().service == WHOLE_SERVER {
             let api = Arc::clone(&self.0);
-            Box::pin(unfold(None, move |told| {
+            Box::pin(unfold(None, move |last_reported| {
                 let api = Arc::clone(&api);
                 async move {
-                    let is_serving = api.serving_other_than(told).await?;
-                    Some((Ok(health(serving(is_serving))), Some(is_serving)))
+                    let is_serving = api.wait_for_serving_change(last_reported).await?;
+                    Some((
+                        Ok(health_response(serving_status(is_serving))),
+                        Some(is_serving),
+                    ))
                 }
             }))
         } else {
             // The protocol keeps the stream open, because an unknown service may become known later.
-            let unknown = Ok(health(ServingStatus::ServiceUnknown));
+            let unknown = Ok(health_response(ServingStatus::ServiceUnknown));
             Box::pin(once(ready(unknown)).chain(stream::pending()))
         };
-        let answers = lasting(&self.0, false, answers);
-        followed(handling, Ok(Response::new(answers)))
+        let answers = interruptible_stream(&self.0, false, answers);
+        record_stream_end(handling, Ok(Response::new(answers)))
     }
 }
 
-fn serving(is_serving: bool) -> ServingStatus {
+fn serving_status(is_serving: bool) -> ServingStatus {
     match is_serving {
         true => ServingStatus::Serving,
         false => ServingStatus::NotServing,
     }
 }
 
-fn health(status: ServingStatus) -> HealthCheckResponse {
+fn health_response(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse {
         status: status.into(),
     }

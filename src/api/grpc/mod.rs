@@ -1,27 +1,27 @@
 //! The gRPC transport layer. It turns request metadata into a [`Call`], invokes the service and converts errors to a
 //! gRPC status. The RPCs themselves are implemented in `service`.
 
-mod handled;
+mod call_metrics;
 mod health;
-mod lasting;
+mod interruptible;
 mod status;
 
 pub(super) use status::http_status;
 
 use super::service::Api;
-use super::service::call::{Call, Failure, Presented};
+use super::service::call::{Call, CallFailure, CallMetadata};
 use super::service::error::ApiError;
-use super::service::keep_alive::renewals;
-use super::service::watch::{Answer, Reason, Session};
-use crate::metrics::Method;
+use super::service::keep_alive::keep_alive_responses;
+use super::service::watch::{CancelReason, WatchReply, WatchSession};
+use crate::metrics::RpcMethod;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{CommonName, deadline};
-use crate::state::Gate;
+use crate::state::AuthRequirement;
+use call_metrics::{ResponseStream, record_end, record_start, record_stream_end};
 use futures_util::future::pending;
 use futures_util::stream::{self, try_unfold, unfold};
-use handled::{Answers, begun, ended, followed};
 use health::HealthService;
-use lasting::lasting;
+use interruptible::interruptible_stream;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
@@ -64,7 +64,7 @@ pub(super) fn router(api: Arc<Api>) -> axum::Router {
 }
 
 /// Extracts the request id, the credentials and the require-leader flag from a request.
-fn presented<M>(request: &Request<M>) -> Presented {
+fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
     let metadata = request.metadata();
     let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
     // The first key that is present is used, so a non-text value counts as an invalid token, not as a missing one.
@@ -75,7 +75,7 @@ fn presented<M>(request: &Request<M>) -> Presented {
             let value = text(key).unwrap_or_default();
             value.strip_prefix("Bearer ").unwrap_or(value).to_owned()
         });
-    Presented {
+    CallMetadata {
         id: text("x-request-id").map(ToOwned::to_owned),
         token,
         certificate: request.extensions().get::<CommonName>().cloned(),
@@ -85,15 +85,19 @@ fn presented<M>(request: &Request<M>) -> Presented {
 
 /// Logs the outcome of a call and converts its error to a gRPC status.
 fn finish<R>(api: &Api, call: &Call, answer: Result<R, ApiError>) -> Result<R, Status> {
-    api.finish(call, answer).map_err(refusal)
+    api.finish(call, answer).map_err(failure_to_status)
 }
 
-fn refusal(failure: Failure) -> Status {
+fn failure_to_status(failure: CallFailure) -> Status {
     status::status(&failure.error, &failure.request_id)
 }
 
 /// Starts a streaming call and checks that this member can serve it.
-async fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call, Status> {
+async fn open_stream(
+    api: &Api,
+    rpc: &'static str,
+    presented: CallMetadata,
+) -> Result<Call, Status> {
     let call = api.begin(rpc, presented);
     match api.admit(&call).await {
         Ok(()) => Ok(call),
@@ -101,10 +105,10 @@ async fn open(api: &Api, rpc: &'static str, presented: Presented) -> Result<Call
     }
 }
 
-/// Resolves a service and RPC name to its `Method` in the call metrics, at compile time.
+/// Resolves a service and RPC name to its `RpcMethod` in the call metrics, at compile time.
 macro_rules! method {
     ($pb:ident::$server:ident, $rpc:literal) => {
-        const { Method::of($pb::$server::SERVICE_NAME, $rpc) }
+        const { RpcMethod::of($pb::$server::SERVICE_NAME, $rpc) }
     };
 }
 
@@ -122,15 +126,15 @@ macro_rules! unary_service {
                 &self,
                 request: Request<$pb::$request>,
             ) -> Result<Response<$pb::$response>, Status> {
-                // Fails to compile unless the `Gate` table defines who may call this RPC.
-                const _: Gate = Gate::of($rpc);
-                let handling = begun(&self.0, method!($pb::$server, $rpc), &request);
-                let call = self.0.begin($rpc, presented(&request));
+                // Fails to compile unless the `AuthRequirement` table defines who may call this RPC.
+                const _: AuthRequirement = AuthRequirement::of($rpc);
+                let handling = record_start(&self.0, method!($pb::$server, $rpc), &request);
+                let call = self.0.begin($rpc, call_metadata(&request));
                 let answer = match self.0.admit(&call).await {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
                     Err(error) => Err(error),
                 };
-                ended(handling, finish(&self.0, &call, answer).map(Response::new))
+                record_end(handling, finish(&self.0, &call, answer).map(Response::new))
             })*
 
             $($($other)*)?
@@ -145,16 +149,16 @@ unary_service!(KvService, pb::kv_server::Kv {
     txn "Txn" (TxnRequest) TxnResponse;
     compact "Compact" (CompactionRequest) CompactionResponse;
 } {
-    type RangeStreamStream = Answers<pb::RangeStreamResponse>;
+    type RangeStreamStream = ResponseStream<pb::RangeStreamResponse>;
 
     async fn range_stream(
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        let handling = begun(&self.0, method!(pb::kv_server, "RangeStream"), &request);
+        let handling = record_start(&self.0, method!(pb::kv_server, "RangeStream"), &request);
         let opened = async || -> Result<Response<Self::RangeStreamStream>, Status> {
             let api = Arc::clone(&self.0);
-            let call = open(&api, "RangeStream", presented(&request)).await?;
+            let call = open_stream(&api, "RangeStream", call_metadata(&request)).await?;
             let parts = api.range_stream(&call, request.into_inner()).await;
             let parts = finish(&api, &call, parts)?;
             let answers = parts.map(move |part| {
@@ -165,7 +169,7 @@ unary_service!(KvService, pb::kv_server::Kv {
             let answers: Self::RangeStreamStream = Box::pin(stream::iter(answers));
             Ok(Response::new(answers))
         };
-        followed(handling, opened().await)
+        record_stream_end(handling, opened().await)
     }
 });
 
@@ -175,16 +179,16 @@ struct WatchService(Arc<Api>);
 
 #[tonic::async_trait]
 impl pb::watch_server::Watch for WatchService {
-    type WatchStream = Answers<pb::WatchResponse>;
+    type WatchStream = ResponseStream<pb::WatchResponse>;
 
     async fn watch(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let handling = begun(&self.0, method!(pb::watch_server, "Watch"), &request);
+        let handling = record_start(&self.0, method!(pb::watch_server, "Watch"), &request);
         let opened = async || -> Result<Response<Self::WatchStream>, Status> {
-            let presented = presented(&request);
-            let call = open(&self.0, "Watch", presented.clone()).await?;
+            let presented = call_metadata(&request);
+            let call = open_stream(&self.0, "Watch", presented.clone()).await?;
             let messages = unfold(Some(request.into_inner()), |messages| async move {
                 let Some(mut messages) = messages else {
                     return pending().await;
@@ -197,26 +201,26 @@ impl pb::watch_server::Watch for WatchService {
                 }
             });
             let begin = move |api: &Api| api.begin("Watch", presented.clone());
-            let session = Session::new(Arc::clone(&self.0), Box::pin(messages), begin);
+            let session = WatchSession::new(Arc::clone(&self.0), Box::pin(messages), begin);
             let answers = try_unfold(session, |mut session| async move {
-                let answer = session.next().await.map_err(refusal)?;
-                Ok(answer.map(|answer| (spelled(answer), session)))
+                let answer = session.next().await.map_err(failure_to_status)?;
+                Ok(answer.map(|answer| (to_watch_response(answer), session)))
             });
-            let answers = lasting(&self.0, call.needs_leader(), Box::pin(answers));
+            let answers = interruptible_stream(&self.0, call.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))
         };
-        followed(handling, opened().await)
+        record_stream_end(handling, opened().await)
     }
 }
 
 /// Converts a watch response to its wire form. The cancel reason is formatted the way Go prints a gRPC status.
-fn spelled(answer: Answer) -> pb::WatchResponse {
+fn to_watch_response(answer: WatchReply) -> pb::WatchResponse {
     let mut message = answer.message;
     message.cancel_reason = match answer.reason {
         None => String::new(),
-        Some(Reason::Text(text)) => text.to_owned(),
-        Some(Reason::Refused(failure)) => {
-            let status = refusal(*failure);
+        Some(CancelReason::Text(text)) => text.to_owned(),
+        Some(CancelReason::Error(failure)) => {
+            let status = failure_to_status(*failure);
             format!(
                 "rpc error: code = {:?} desc = {}",
                 status.code(),
@@ -233,22 +237,22 @@ unary_service!(LeaseService, pb::lease_server::Lease {
     lease_time_to_live "LeaseTimeToLive" (LeaseTimeToLiveRequest) LeaseTimeToLiveResponse;
     lease_leases "LeaseLeases" (LeaseLeasesRequest) LeaseLeasesResponse;
 } {
-    type LeaseKeepAliveStream = Answers<pb::LeaseKeepAliveResponse>;
+    type LeaseKeepAliveStream = ResponseStream<pb::LeaseKeepAliveResponse>;
 
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let handling = begun(&self.0, method!(pb::lease_server, "LeaseKeepAlive"), &request);
+        let handling = record_start(&self.0, method!(pb::lease_server, "LeaseKeepAlive"), &request);
         let opened = async || -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-            let presented = presented(&request);
-            let opened = open(&self.0, "LeaseKeepAlive", presented.clone()).await?;
+            let presented = call_metadata(&request);
+            let opened = open_stream(&self.0, "LeaseKeepAlive", presented.clone()).await?;
             // The first error ends the stream.
-            let answers = renewals(Arc::clone(&self.0), presented, request.into_inner(), refusal);
-            let answers = lasting(&self.0, opened.needs_leader(), Box::pin(answers));
+            let answers = keep_alive_responses(Arc::clone(&self.0), presented, request.into_inner(), failure_to_status);
+            let answers = interruptible_stream(&self.0, opened.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))
         };
-        followed(handling, opened().await)
+        record_stream_end(handling, opened().await)
     }
 });
 
@@ -263,25 +267,25 @@ unary_service!(ElectionService, v3electionpb::election_server::Election {
     leader "Leader" (LeaderRequest) LeaderResponse;
     resign "Resign" (ResignRequest) ResignResponse;
 } {
-    type ObserveStream = Answers<v3electionpb::LeaderResponse>;
+    type ObserveStream = ResponseStream<v3electionpb::LeaderResponse>;
 
     async fn observe(
         &self,
         request: Request<v3electionpb::LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let handling = begun(&self.0, method!(v3electionpb::election_server, "Observe"), &request);
+        let handling = record_start(&self.0, method!(v3electionpb::election_server, "Observe"), &request);
         let opened = async || -> Result<Response<Self::ObserveStream>, Status> {
-            let call = open(&self.0, "Observe", presented(&request)).await?;
+            let call = open_stream(&self.0, "Observe", call_metadata(&request)).await?;
             let observation = self.0.observe(&call, request.into_inner()).await;
             let observation = finish(&self.0, &call, observation)?;
             let answers = try_unfold(observation, |mut observation| async move {
-                let answer = observation.next().await.map_err(refusal)?;
+                let answer = observation.next().await.map_err(failure_to_status)?;
                 Ok(answer.map(|answer| (answer, observation)))
             });
-            let answers = lasting(&self.0, call.needs_leader(), Box::pin(answers));
+            let answers = interruptible_stream(&self.0, call.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))
         };
-        followed(handling, opened().await)
+        record_stream_end(handling, opened().await)
     }
 });
 
@@ -322,16 +326,16 @@ unary_service!(MaintenanceService, pb::maintenance_server::Maintenance {
     move_leader "MoveLeader" (MoveLeaderRequest) MoveLeaderResponse;
     downgrade "Downgrade" (DowngradeRequest) DowngradeResponse;
 } {
-    type SnapshotStream = Answers<pb::SnapshotResponse>;
+    type SnapshotStream = ResponseStream<pb::SnapshotResponse>;
 
     async fn snapshot(
         &self,
         request: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let handling = begun(&self.0, method!(pb::maintenance_server, "Snapshot"), &request);
+        let handling = record_start(&self.0, method!(pb::maintenance_server, "Snapshot"), &request);
         let opened = async || -> Result<Response<Self::SnapshotStream>, Status> {
             let api = Arc::clone(&self.0);
-            let call = open(&api, "Snapshot", presented(&request)).await?;
+            let call = open_stream(&api, "Snapshot", call_metadata(&request)).await?;
             let pieces = api.snapshot(&call, request.into_inner()).await;
             let pieces = finish(&api, &call, pieces)?;
             let call = Arc::new(call);
@@ -346,6 +350,6 @@ unary_service!(MaintenanceService, pb::maintenance_server::Maintenance {
             let answers: Self::SnapshotStream = Box::pin(answers);
             Ok(Response::new(answers))
         };
-        followed(handling, opened().await)
+        record_stream_end(handling, opened().await)
     }
 });

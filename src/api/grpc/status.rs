@@ -5,18 +5,18 @@
 
 use crate::api::service::error::{ApiError, QueueError, RequestError};
 use crate::credential::passwords::PasswordError;
-use crate::node::{Hindrance, NodeError};
+use crate::node::{NodeError, ProposalRejection};
 use crate::state::ApplyError;
 use http::StatusCode;
 use tonic::{Code, Status};
 
 /// The gRPC code and message that a client receives for an error.
-type Refusal = (Code, &'static str);
+type CodeAndText = (Code, &'static str);
 
 /// Returns the gRPC status for a failed call. For an internal error, the client only gets `request_id`, under which the
 /// cause is logged.
 pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
-    match refusal(error) {
+    match code_and_text(error) {
         Some((code, text)) => Status::new(code, text),
         None => Status::new(
             Code::Internal,
@@ -51,12 +51,12 @@ pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
 }
 
 /// Returns the gRPC code and message for an error, or `None` for an internal error.
-fn refusal(error: &ApiError) -> Option<Refusal> {
+fn code_and_text(error: &ApiError) -> Option<CodeAndText> {
     match error {
-        ApiError::Request(error) => Some(request(*error)),
-        ApiError::Refused(error) => Some(refused(error)),
-        ApiError::Queue(error) => Some(queue(*error)),
-        ApiError::Node(error) => Some(node(error)),
+        ApiError::Request(error) => Some(map_request_error(*error)),
+        ApiError::Refused(error) => Some(map_apply_error(error)),
+        ApiError::Queue(error) => Some(map_queue_error(*error)),
+        ApiError::Node(error) => Some(map_node_error(error)),
         ApiError::Password(PasswordError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
         }
@@ -83,9 +83,9 @@ fn refusal(error: &ApiError) -> Option<Refusal> {
 
 /// Code and text for an overloaded member. etcd defines a specific code for this error but sends `Unknown`, because its
 /// error table lists the client-side error instead.
-const TOO_MANY_REQUESTS: Refusal = (Code::Unknown, "etcdserver: too many requests");
+const TOO_MANY_REQUESTS: CodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
-fn request(error: RequestError) -> Refusal {
+fn map_request_error(error: RequestError) -> CodeAndText {
     let text = match error {
         RequestError::EmptyKey => "etcdserver: key is not provided",
         RequestError::ValueProvided => "etcdserver: value is provided",
@@ -123,7 +123,7 @@ fn request(error: RequestError) -> Refusal {
 }
 
 /// Maps lock and election errors. etcd defines texts for them but no gRPC codes.
-fn queue(error: QueueError) -> Refusal {
+fn map_queue_error(error: QueueError) -> CodeAndText {
     let text = match error {
         QueueError::SessionExpired => "mutex: session is expired",
         QueueError::NotLeader => "election: not leader",
@@ -132,7 +132,7 @@ fn queue(error: QueueError) -> Refusal {
     (Code::Unknown, text)
 }
 
-fn node(error: &NodeError) -> Refusal {
+fn map_node_error(error: &NodeError) -> CodeAndText {
     match error {
         NodeError::NoLeader => (Code::Unavailable, "etcdserver: no leader"),
         NodeError::Timeout => (Code::Unavailable, "etcdserver: request timed out"),
@@ -142,14 +142,14 @@ fn node(error: &NodeError) -> Refusal {
         ),
         NodeError::Stopped => (Code::Unavailable, "etcdserver: server stopped"),
         NodeError::TooManyRequests => TOO_MANY_REQUESTS,
-        NodeError::Hindered(Hindrance::Unhealthy) => {
+        NodeError::Hindered(ProposalRejection::Unhealthy) => {
             (Code::Unavailable, "etcdserver: unhealthy cluster")
         }
-        NodeError::Hindered(Hindrance::LearnerLags) => (
+        NodeError::Hindered(ProposalRejection::LearnerLags) => (
             Code::FailedPrecondition,
             "etcdserver: can only promote a learner member which is in sync with leader",
         ),
-        NodeError::Hindered(Hindrance::OlderMembers) => {
+        NodeError::Hindered(ProposalRejection::OlderMembers) => {
             (Code::Unavailable, "etcdserver: not capable")
         }
         NodeError::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
@@ -166,7 +166,7 @@ fn node(error: &NodeError) -> Refusal {
 }
 
 /// Maps the errors of membership changes.
-fn members(error: &ApplyError) -> Refusal {
+fn map_membership_error(error: &ApplyError) -> CodeAndText {
     let text = match error {
         ApplyError::MemberNotFound => return (Code::NotFound, "etcdserver: member not found"),
         ApplyError::MemberExists => "etcdserver: member ID already exist",
@@ -179,7 +179,7 @@ fn members(error: &ApplyError) -> Refusal {
 }
 
 /// Maps the errors of requests that an active alarm blocks.
-fn alarm(error: &ApplyError) -> Refusal {
+fn map_alarm_error(error: &ApplyError) -> CodeAndText {
     match error {
         ApplyError::NoSpace => (
             Code::ResourceExhausted,
@@ -189,7 +189,7 @@ fn alarm(error: &ApplyError) -> Refusal {
     }
 }
 
-fn refused(error: &ApplyError) -> Refusal {
+fn map_apply_error(error: &ApplyError) -> CodeAndText {
     use Code::{
         FailedPrecondition, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
         ResourceExhausted, Unauthenticated, Unknown,
@@ -251,8 +251,8 @@ fn refused(error: &ApplyError) -> Refusal {
         | ApplyError::PeerUrlExists
         | ApplyError::NotALearner
         | ApplyError::TooManyLearners
-        | ApplyError::NotEnoughStarted => members(error),
-        ApplyError::NoSpace | ApplyError::Corrupt => alarm(error),
+        | ApplyError::NotEnoughStarted => map_membership_error(error),
+        ApplyError::NoSpace | ApplyError::Corrupt => map_alarm_error(error),
         ApplyError::Compacted => (
             OutOfRange,
             "etcdserver: mvcc: required revision has been compacted",
@@ -333,7 +333,7 @@ LoginContended → 14 etcdserver: request timed out
 VerifyOnly → 2 auth: token signing attempted with verify-only key
 ";
 
-    fn every_refusal() -> Vec<ApiError> {
+    fn client_visible_errors() -> Vec<ApiError> {
         use ApplyError as A;
         use NodeError as N;
         use PasswordError as P;
@@ -394,7 +394,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
             N::NotLeader,
             N::NotDefragmented,
             N::TransferTimeout,
-            N::Hindered(Hindrance::OlderMembers),
+            N::Hindered(ProposalRejection::OlderMembers),
         ];
         let password = [P::TooLong, P::TooManyRequests, P::Timeout];
         let queue = [Q::SessionExpired, Q::NotLeader, Q::NoLeader];
@@ -408,10 +408,10 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     }
 
     #[test]
-    fn every_refusal_has_etcds_code_and_text() {
+    fn client_visible_errors_have_etcd_codes_and_texts() {
         let mut table = String::from("\n");
-        for error in every_refusal() {
-            assert!(!error.is_fault(), "{error:?}");
+        for error in client_visible_errors() {
+            assert!(!error.is_internal(), "{error:?}");
             let status = status(&error, "r1");
             let code = i32::from(status.code());
             table += &format!("{error:?} → {code} {}\n", status.message());
@@ -420,7 +420,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     }
 
     #[test]
-    fn a_fault_of_ours_tells_the_client_its_request_id_and_no_cause() {
+    fn internal_error_exposes_request_id_but_not_cause() {
         let at = KvRevision { main: 7, sub: 0 };
         let faults: [ApiError; 2] = [
             ValueError {
@@ -436,7 +436,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
                 (status.code() as i32, status.message()),
                 (13, "etcdserver: internal error, request r1")
             );
-            assert!(error.is_fault());
+            assert!(error.is_internal());
         }
     }
 }

@@ -28,29 +28,33 @@ pub(super) async fn redirect(request: Request, next: Next) -> Response {
     if !request.uri().path().split('%').skip(1).all(is_escape) {
         return (StatusCode::BAD_REQUEST, "400 Bad Request").into_response();
     }
-    match clean(request.uri()) {
-        Some(place) => (StatusCode::MOVED_PERMANENTLY, [(header::LOCATION, place)]).into_response(),
+    match redirect_target(request.uri()) {
+        Some(location) => (
+            StatusCode::MOVED_PERMANENTLY,
+            [(header::LOCATION, location)],
+        )
+            .into_response(),
         None => next.run(request).await,
     }
 }
 
 /// Returns the redirect target for `uri`, or `None` if its path is already canonical.
-fn clean(uri: &Uri) -> Option<String> {
+fn redirect_target(uri: &Uri) -> Option<String> {
     let path = uri.path();
     if !path.contains("//") && !path.contains("/.") && !path.contains('%') {
         return None;
     }
     let path: Vec<u8> = percent_decode_str(path).collect();
-    let mut way: Vec<&[u8]> = Vec::new();
+    let mut segments: Vec<&[u8]> = Vec::new();
     for name in path.split(|byte| *byte == b'/') {
         match name {
             b"" | b"." => {}
-            b".." => drop(way.pop()),
-            name => way.push(name),
+            b".." => drop(segments.pop()),
+            name => segments.push(name),
         }
     }
-    let mut cleaned = [b"/".as_slice(), &way.join(&b'/')].concat();
-    if path.ends_with(b"/") && !way.is_empty() {
+    let mut cleaned = [b"/".as_slice(), &segments.join(&b'/')].concat();
+    if path.ends_with(b"/") && !segments.is_empty() {
         cleaned.push(b'/');
     }
     if cleaned == path {
@@ -63,11 +67,11 @@ fn clean(uri: &Uri) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::clean;
+    use super::redirect_target;
 
     #[test]
-    fn a_path_leads_to_one_place() {
-        for (asked, place) in [
+    fn non_canonical_paths_redirect_to_canonical_form() {
+        for (requested, location) in [
             ("/", None),
             ("/v2/keys/a/", None),
             ("/v2/keys/a%20b/.c/..d", None),
@@ -81,8 +85,8 @@ mod tests {
             ("//example.com/..//%5Cx", Some("/%5Cx")),
             ("//a%ff;b,c%3f%0a", Some("/a%FF;b,c%3F%0A")),
         ] {
-            let uri = asked.parse().unwrap();
-            assert_eq!(clean(&uri).as_deref(), place, "{asked}");
+            let uri = requested.parse().unwrap();
+            assert_eq!(redirect_target(&uri).as_deref(), location, "{requested}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! HTTP health endpoints: etcd's legacy `/health`, and `/livez` and `/readyz` with their named checks.
 
-use super::answer::{json, plain, unknown};
+use super::response::{json, not_found_response, plain};
 use crate::api::service::Api;
-use crate::api::service::health::{Check, Probe};
+use crate::api::service::health::{HealthCheck, HealthProbe};
 use crate::api::service::startup::STARTING;
 use crate::state::Alarm;
 use axum::Router;
@@ -17,17 +17,17 @@ pub(super) fn routes() -> Router<Arc<Api>> {
     Router::new()
         .route("/health", any(health))
         .route("/livez", any(live))
-        .route("/livez/{check}", any(one_of_live))
+        .route("/livez/{check}", any(live_check))
         .route("/readyz", any(ready))
-        .route("/readyz/{check}", any(one_of_ready))
+        .route("/readyz/{check}", any(ready_check))
 }
 
 /// Raw query string of a request URL.
-struct Query(String);
+struct QueryString(String);
 
-impl Query {
-    fn new(RawQuery(query): RawQuery) -> Query {
-        Query(query.unwrap_or_default())
+impl QueryString {
+    fn new(RawQuery(query): RawQuery) -> QueryString {
+        QueryString(query.unwrap_or_default())
     }
 
     fn has(&self, name: &str, value: Option<&str>) -> bool {
@@ -37,12 +37,12 @@ impl Query {
 }
 
 async fn health(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
-    let query = Query::new(query);
-    let reason = match unhealthy(&api, &query).await {
+    let query = QueryString::new(query);
+    let reason = match check_health(&api, &query).await {
         Ok(()) => String::new(),
         Err(reason) => reason,
     };
-    api.answered_health(reason.is_empty());
+    api.record_health_result(reason.is_empty());
     let (status, healthy) = match reason.is_empty() {
         true => (StatusCode::OK, "true"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "false"),
@@ -51,10 +51,10 @@ async fn health(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
     json(status, &health)
 }
 
-async fn unhealthy(api: &Api, query: &Query) -> Result<(), String> {
+async fn check_health(api: &Api, query: &QueryString) -> Result<(), String> {
     let has_caught_up = api.has_caught_up();
     for (alarm, name) in [(Alarm::NoSpace, "NOSPACE"), (Alarm::Corrupt, "CORRUPT")] {
-        if has_caught_up && api.sounds(alarm) && !query.has("exclude", Some(name)) {
+        if has_caught_up && api.is_alarm_active(alarm) && !query.has("exclude", Some(name)) {
             return Err(format!("ALARM {name}"));
         }
     }
@@ -66,40 +66,50 @@ async fn unhealthy(api: &Api, query: &Query) -> Result<(), String> {
         return Err(format!("RANGE ERROR:{STARTING}"));
     }
     let read = match serializable {
-        true => Check::SerializableRead,
-        false => Check::LinearizableRead,
+        true => HealthCheck::SerializableRead,
+        false => HealthCheck::LinearizableRead,
     };
     let read = api.check(read).await;
     read.map_err(|error| format!("RANGE ERROR:{error}"))
 }
 
 async fn live(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
-    report(&api, Probe::Live, None, &Query::new(query)).await
+    report(&api, HealthProbe::Live, None, &QueryString::new(query)).await
 }
 
 async fn ready(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
-    report(&api, Probe::Ready, None, &Query::new(query)).await
+    report(&api, HealthProbe::Ready, None, &QueryString::new(query)).await
 }
 
-async fn one_of_live(api: State<Arc<Api>>, name: Path<String>, query: RawQuery) -> Response {
-    one(&api, Probe::Live, &name, &Query::new(query)).await
+async fn live_check(api: State<Arc<Api>>, name: Path<String>, query: RawQuery) -> Response {
+    report_single_check(&api, HealthProbe::Live, &name, &QueryString::new(query)).await
 }
 
-async fn one_of_ready(api: State<Arc<Api>>, name: Path<String>, query: RawQuery) -> Response {
-    one(&api, Probe::Ready, &name, &Query::new(query)).await
+async fn ready_check(api: State<Arc<Api>>, name: Path<String>, query: RawQuery) -> Response {
+    report_single_check(&api, HealthProbe::Ready, &name, &QueryString::new(query)).await
 }
 
-async fn one(api: &Api, probe: Probe, name: &str, query: &Query) -> Response {
+async fn report_single_check(
+    api: &Api,
+    probe: HealthProbe,
+    name: &str,
+    query: &QueryString,
+) -> Response {
     let mut checks = probe.checks().iter();
     match checks.find(|check| check.name() == name) {
         Some(check) => report(api, probe, Some(*check), query).await,
-        None => unknown(),
+        None => not_found_response(),
     }
 }
 
 /// Runs all checks of `probe`, or just `only`. It continues after a failure, so that the response lists every failed
 /// check.
-async fn report(api: &Api, probe: Probe, only: Option<Check>, query: &Query) -> Response {
+async fn report(
+    api: &Api,
+    probe: HealthProbe,
+    only: Option<HealthCheck>,
+    query: &QueryString,
+) -> Response {
     let (mut lines, mut status) = (String::new(), StatusCode::OK);
     let checks = probe.checks().iter().copied();
     for check in checks.filter(|check| only.is_none_or(|only| only == *check)) {

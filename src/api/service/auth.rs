@@ -5,9 +5,9 @@
 use super::Api;
 use super::call::Call;
 use super::error::ApiError;
-use super::identity::Resolved;
-use crate::credential::login::{Attempt, Login};
-use crate::credential::passwords::Secret;
+use super::identity::ResolvedCaller;
+use crate::credential::login::{Login, LoginAttempt};
+use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{
     ApplyError, Op, PasswordHash, Permission, RawRange, Response as Applied, RoleName, UserAdd,
@@ -26,7 +26,7 @@ impl Api {
     ) -> Result<pb::AuthEnableResponse, ApiError> {
         let op = Op::AuthEnable;
         Ok(pb::AuthEnableResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -37,7 +37,7 @@ impl Api {
     ) -> Result<pb::AuthDisableResponse, ApiError> {
         let op = Op::AuthDisable;
         Ok(pb::AuthDisableResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -48,7 +48,7 @@ impl Api {
     ) -> Result<pb::AuthUserDeleteResponse, ApiError> {
         let op = Op::UserDelete(UserName(message.name));
         Ok(pb::AuthUserDeleteResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -59,7 +59,7 @@ impl Api {
     ) -> Result<pb::AuthUserGrantRoleResponse, ApiError> {
         let op = Op::UserGrantRole(UserName(message.user), RoleName(message.role));
         Ok(pb::AuthUserGrantRoleResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -70,7 +70,7 @@ impl Api {
     ) -> Result<pb::AuthUserRevokeRoleResponse, ApiError> {
         let op = Op::UserRevokeRole(UserName(message.name), RoleName(message.role));
         Ok(pb::AuthUserRevokeRoleResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -81,7 +81,7 @@ impl Api {
     ) -> Result<pb::AuthRoleAddResponse, ApiError> {
         let op = Op::RoleAdd(RoleName(message.name));
         Ok(pb::AuthRoleAddResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -92,7 +92,7 @@ impl Api {
     ) -> Result<pb::AuthRoleDeleteResponse, ApiError> {
         let op = Op::RoleDelete(RoleName(message.role));
         Ok(pb::AuthRoleDeleteResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -104,7 +104,7 @@ impl Api {
         let op =
             Op::RoleGrantPermission(RoleName(message.name), message.perm.map(permission_from_pb));
         Ok(pb::AuthRoleGrantPermissionResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -121,7 +121,7 @@ impl Api {
             },
         );
         Ok(pb::AuthRoleRevokePermissionResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -136,7 +136,7 @@ impl Api {
         let password = if no_password {
             PasswordHash::default()
         } else {
-            self.hash_password(call, Secret::new(message.password))
+            self.hash_password(call, PlainPassword::new(message.password))
                 .await?
         };
         let op = Op::UserAdd(UserAdd {
@@ -145,7 +145,7 @@ impl Api {
             no_password,
         });
         Ok(pb::AuthUserAddResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -155,18 +155,18 @@ impl Api {
         message: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         let name = UserName(message.name);
-        let password = Secret::new(message.password);
+        let password = PlainPassword::new(message.password);
         // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
         // log in.
         let hash = if password.is_empty() {
-            self.sent_hash(call, &name, &message.hashed_password)
+            self.decode_client_hash(call, &name, &message.hashed_password)
                 .await?
         } else {
             self.hash_password(call, password).await?
         };
         let op = Op::UserChangePassword(name, hash);
         Ok(pb::AuthUserChangePasswordResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
@@ -177,14 +177,14 @@ impl Api {
     ) -> Result<pb::AuthenticateResponse, ApiError> {
         // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
         let user = UserName(message.name);
-        call.acts_for(&user);
-        let attempt = Attempt {
+        call.set_user(&user);
+        let attempt = LoginAttempt {
             node: &self.node,
             passwords: &self.passwords,
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             user: &user,
-            password: Secret::new(message.password),
+            password: PlainPassword::new(message.password),
             call: call.id(),
             deadline: call.deadline(),
         };
@@ -203,7 +203,7 @@ impl Api {
         pb::AuthStatusRequest {}: pb::AuthStatusRequest,
     ) -> Result<pb::AuthStatusResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        self.served(call, &view);
+        self.report_served(call, &view);
         Ok(pb::AuthStatusResponse {
             header: Some(self.view_header(&view)),
             enabled: view.state.auth_enabled(),
@@ -216,7 +216,7 @@ impl Api {
         call: &Call,
         message: pb::AuthUserGetRequest,
     ) -> Result<pb::AuthUserGetResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
         Ok(pb::AuthUserGetResponse {
@@ -230,7 +230,7 @@ impl Api {
         call: &Call,
         pb::AuthUserListRequest {}: pb::AuthUserListRequest,
     ) -> Result<pb::AuthUserListResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let users = view
             .state
             .user_list(&caller)?
@@ -248,7 +248,7 @@ impl Api {
         call: &Call,
         message: pb::AuthRoleGetRequest,
     ) -> Result<pb::AuthRoleGetResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let permissions: Vec<Permission> = view.state.role_get(&caller, &RoleName(message.role))?;
         let perm = permissions
             .into_iter()
@@ -265,7 +265,7 @@ impl Api {
         call: &Call,
         pb::AuthRoleListRequest {}: pb::AuthRoleListRequest,
     ) -> Result<pb::AuthRoleListResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view
             .state
             .role_list(&caller)?
@@ -279,7 +279,11 @@ impl Api {
     }
 
     /// Proposes an auth change and returns the response header.
-    async fn change(&self, call: &Call, op: Op) -> Result<Option<pb::ResponseHeader>, ApiError> {
+    async fn propose_auth_change(
+        &self,
+        call: &Call,
+        op: Op,
+    ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
             (header, Applied::Done) => Ok(Some(header)),
             (_, other) => unreachable!("an auth change was answered with {other:?}"),
@@ -288,20 +292,27 @@ impl Api {
 
     /// Waits for a ReadIndex and resolves the caller. Returns the caller and the view from which to answer a
     /// linearizable read.
-    pub(super) async fn question(&self, call: &Call) -> Result<Resolved, ApiError> {
+    pub(super) async fn resolve_linearizable(
+        &self,
+        call: &Call,
+    ) -> Result<ResolvedCaller, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
-        self.served(call, &resolved.view);
+        self.report_served(call, &resolved.view);
         Ok(resolved)
     }
 
-    async fn hash_password(&self, call: &Call, password: Secret) -> Result<PasswordHash, ApiError> {
+    async fn hash_password(
+        &self,
+        call: &Call,
+        password: PlainPassword,
+    ) -> Result<PasswordHash, ApiError> {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
     /// Decodes the hash that a client sent instead of a password. An invalid hash is rejected with etcd's error, but
     /// only where etcd would decode it: after the admin check, and for an existing user that has a password.
-    async fn sent_hash(
+    async fn decode_client_hash(
         &self,
         call: &Call,
         name: &UserName,
@@ -310,7 +321,7 @@ impl Api {
         if let Ok(decoded) = BASE64.decode(encoded) {
             return Ok(PasswordHash(Bytes::from(decoded)));
         }
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state.check_admin(&caller)?;
         let record = view
             .state

@@ -15,7 +15,7 @@ const REQUEST_ID_BYTES_MAX: usize = 64;
 
 /// Credentials and options that a client sends with a call. It has no `Debug` because it holds a token.
 #[derive(Clone)]
-pub(in crate::api) struct Presented {
+pub(in crate::api) struct CallMetadata {
     /// The client's `x-request-id`.
     pub(in crate::api) id: Option<String>,
     /// The client's auth token.
@@ -73,7 +73,7 @@ impl Call {
 
     /// Whether the member implements this RPC by making KV and lease requests of its own, as it does for locks and
     /// elections.
-    pub(super) fn has_steps(&self) -> bool {
+    pub(super) fn is_composite(&self) -> bool {
         matches!(
             self.rpc,
             "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign"
@@ -86,22 +86,22 @@ impl Call {
     }
 
     /// Records the caller's user name for the log line.
-    pub(in crate::api) fn acts_for(&self, user: &UserName) {
+    pub(in crate::api) fn set_user(&self, user: &UserName) {
         // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.
         let _ = self.user.set(user.clone());
     }
 }
 
 /// The error of a failed call, with the request id under which it was logged.
-pub(in crate::api) struct Failure {
+pub(in crate::api) struct CallFailure {
     pub(in crate::api) error: ApiError,
     pub(in crate::api) request_id: String,
 }
 
 impl Call {
     /// Starts a call whose deadline is `timeout` from now.
-    pub(super) fn begin(rpc: &'static str, presented: Presented, timeout: Duration) -> Call {
-        let id = presented.id.unwrap_or_default();
+    pub(super) fn begin(rpc: &'static str, metadata: CallMetadata, timeout: Duration) -> Call {
+        let id = metadata.id.unwrap_or_default();
         Call {
             rpc,
             id: if id.len() <= REQUEST_ID_BYTES_MAX {
@@ -109,23 +109,23 @@ impl Call {
             } else {
                 String::new()
             },
-            token: presented.token,
-            certificate: presented.certificate,
-            needs_leader: presented.needs_leader,
+            token: metadata.token,
+            certificate: metadata.certificate,
+            needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
             user: OnceLock::new(),
         }
     }
 
-    /// Logs the outcome of the call. If it failed with an internal error and the client sent no request id, `number`
+    /// Logs the outcome of the call. If it failed with an internal error and the client sent no request id, `generate_id`
     /// generates one.
     pub(super) fn finish<R>(
         &self,
-        answer: Result<R, ApiError>,
-        number: impl FnOnce() -> u64,
-    ) -> Result<R, Failure> {
+        result: Result<R, ApiError>,
+        generate_id: impl FnOnce() -> u64,
+    ) -> Result<R, CallFailure> {
         let user = self.user.get().map(UserName::as_str).unwrap_or_default();
-        let error = match answer {
+        let error = match result {
             Ok(message) => {
                 debug!(rpc = self.rpc, user, request_id = self.id, "answered");
                 return Ok(message);
@@ -133,14 +133,14 @@ impl Call {
             Err(error) => error,
         };
         let mut request_id = self.id.clone();
-        if error.is_fault() {
+        if error.is_internal() {
             if request_id.is_empty() {
-                request_id = number().to_string();
+                request_id = generate_id().to_string();
             }
             error!(rpc = self.rpc, user, request_id, %error, "failed");
         } else {
             debug!(rpc = self.rpc, user, request_id, %error, "refused");
         }
-        Err(Failure { error, request_id })
+        Err(CallFailure { error, request_id })
     }
 }

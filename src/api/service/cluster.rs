@@ -4,11 +4,11 @@
 use super::Api;
 use super::call::Call;
 use super::error::{ApiError, RequestError};
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::address_in;
-use crate::state::{Gate, MemberAdd, MemberOp, Op, Response as Applied};
-use crate::wire::shown_member;
+use crate::state::{AuthRequirement, MemberAdd, MemberOp, Op, Response as Applied};
+use crate::wire::member_record_to_pb;
 
 impl Api {
     /// Lists the members. Unless the request is linearizable, it is answered from the local view and so works without a
@@ -18,19 +18,20 @@ impl Api {
         call: &Call,
         message: pb::MemberListRequest,
     ) -> Result<pb::MemberListResponse, ApiError> {
-        let Resolved { caller, view } = if message.linearizable {
-            self.question(call).await?
+        let ResolvedCaller { caller, view } = if message.linearizable {
+            self.resolve_linearizable(call).await?
         } else {
             let resolved = self.resolve(call, self.node.view()).await?;
-            self.served(call, &resolved.view);
+            self.report_served(call, &resolved.view);
             resolved
         };
-        view.state.pass(const { Gate::of("MemberList") }, &caller)?;
+        view.state
+            .check_requirement(const { AuthRequirement::of("MemberList") }, &caller)?;
         let members = view.state.members();
         Ok(pb::MemberListResponse {
             header: Some(self.view_header(&view)),
             members: members
-                .map(|(id, member)| shown_member(id, member))
+                .map(|(id, member)| member_record_to_pb(id, member))
                 .collect(),
         })
     }
@@ -111,7 +112,7 @@ impl Api {
             unreachable!("a change of the members was answered with {applied:?}")
         };
         let members = members.iter();
-        let members = members.map(|(id, member)| shown_member(*id, member));
+        let members = members.map(|(id, member)| member_record_to_pb(*id, member));
         Ok((header, members.collect()))
     }
 }

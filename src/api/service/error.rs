@@ -5,7 +5,7 @@ use crate::credential::login::LoginError;
 use crate::credential::passwords::PasswordError;
 use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
-use crate::wire::request::Malformed;
+use crate::wire::request::MalformedRequest;
 
 /// An invalid request. Every member rejects it, regardless of the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -117,7 +117,7 @@ pub(crate) enum ApiError {
 impl ApiError {
     /// Whether this is an internal server error. The client cannot act on such an error, so it is logged with its
     /// cause.
-    pub(in crate::api) fn is_fault(&self) -> bool {
+    pub(in crate::api) fn is_internal(&self) -> bool {
         matches!(
             self,
             ApiError::Password(PasswordError::Worker(_)) | ApiError::Value(_)
@@ -148,11 +148,11 @@ impl From<LoginError> for ApiError {
 
 /// Validation normally rejects malformed requests first. This conversion returns the same error if validation misses
 /// one.
-impl From<Malformed> for ApiError {
-    fn from(error: Malformed) -> ApiError {
+impl From<MalformedRequest> for ApiError {
+    fn from(error: MalformedRequest) -> ApiError {
         ApiError::Request(match error {
-            Malformed::SortOption => RequestError::InvalidSortOption,
-            Malformed::CompareResult(_) | Malformed::CompareTarget(_) => {
+            MalformedRequest::SortOption => RequestError::InvalidSortOption,
+            MalformedRequest::CompareResult(_) | MalformedRequest::CompareTarget(_) => {
                 RequestError::InvalidCompareOption
             }
         })

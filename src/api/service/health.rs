@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// A single named health check of `/livez` or `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Check {
+pub(in crate::api) enum HealthCheck {
     /// Passes if no CORRUPT alarm is active.
     DataCorruption,
     /// Passes if this member can read from its local state.
@@ -26,24 +26,24 @@ pub(in crate::api) enum Check {
 
 /// A health endpoint that runs a group of checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Probe {
+pub(in crate::api) enum HealthProbe {
     /// Liveness probe (`/livez`). If it fails, a restart may help.
     Live,
     /// Readiness probe (`/readyz`). If it fails, clients should not send requests to this member.
     Ready,
 }
 
-impl Probe {
-    pub(super) const ALL: [Probe; 2] = [Probe::Live, Probe::Ready];
+impl HealthProbe {
+    pub(super) const ALL: [HealthProbe; 2] = [HealthProbe::Live, HealthProbe::Ready];
 
-    pub(in crate::api) fn checks(self) -> &'static [Check] {
+    pub(in crate::api) fn checks(self) -> &'static [HealthCheck] {
         match self {
-            Probe::Live => &[Check::SerializableRead],
-            Probe::Ready => &[
-                Check::DataCorruption,
-                Check::SerializableRead,
-                Check::LinearizableRead,
-                Check::NonLearner,
+            HealthProbe::Live => &[HealthCheck::SerializableRead],
+            HealthProbe::Ready => &[
+                HealthCheck::DataCorruption,
+                HealthCheck::SerializableRead,
+                HealthCheck::LinearizableRead,
+                HealthCheck::NonLearner,
             ],
         }
     }
@@ -51,68 +51,78 @@ impl Probe {
     /// Returns etcd's name for the probe.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Probe::Live => "livez",
-            Probe::Ready => "readyz",
+            HealthProbe::Live => "livez",
+            HealthProbe::Ready => "readyz",
         }
     }
 }
 
-impl Check {
+impl HealthCheck {
     /// Returns etcd's name for the check.
     pub(in crate::api) fn name(self) -> &'static str {
         match self {
-            Check::DataCorruption => "data_corruption",
-            Check::SerializableRead => "serializable_read",
-            Check::LinearizableRead => "linearizable_read",
-            Check::NonLearner => "non_learner",
+            HealthCheck::DataCorruption => "data_corruption",
+            HealthCheck::SerializableRead => "serializable_read",
+            HealthCheck::LinearizableRead => "linearizable_read",
+            HealthCheck::NonLearner => "non_learner",
         }
     }
 }
 
 impl Api {
     /// Records the result of a `/health` request in the metrics.
-    pub(in crate::api) fn answered_health(&self, is_well: bool) {
-        self.health_checks.all.add(is_well);
+    pub(in crate::api) fn record_health_result(&self, is_healthy: bool) {
+        self.health_checks.all.add(is_healthy);
     }
 
     /// Whether the gRPC health service reports the member as serving. It does not until the member has caught up, nor,
     /// if so configured, during defragmentation.
     pub(in crate::api) fn is_serving(&self) -> bool {
-        self.has_caught_up() && !(self.yields_to_defragment && self.node.defragments().get())
+        self.has_caught_up() && !(self.not_serving_during_defrag && self.node.defragments().get())
     }
 
-    /// Waits until the serving status differs from `told`, the status last reported, and returns the new one. Returns
+    /// Waits until the serving status differs from `last_reported`, the status last reported, and returns the new one. Returns
     /// `None` if the member stops first.
-    pub(in crate::api) async fn serving_other_than(&self, told: Option<bool>) -> Option<bool> {
-        if told.is_none() && !self.has_caught_up() {
+    pub(in crate::api) async fn wait_for_serving_change(
+        &self,
+        last_reported: Option<bool>,
+    ) -> Option<bool> {
+        if last_reported.is_none() && !self.has_caught_up() {
             return Some(false);
         }
         self.caught_up().await?;
-        let yields = self.yields_to_defragment;
-        let is_news = |defragments: &bool| Some(!(yields && *defragments)) != told;
-        let defragments = self.node.defragments().wait_for(is_news).await?;
-        Some(!(yields && defragments))
+        let pauses = self.not_serving_during_defrag;
+        let has_changed =
+            |is_defragmenting: &bool| Some(!(pauses && *is_defragmenting)) != last_reported;
+        let is_defragmenting = self.node.defragments().wait_for(has_changed).await?;
+        Some(!(pauses && is_defragmenting))
     }
 
     /// Runs `check` as part of `probe` and records the result in the metrics.
     ///
     /// # Errors
     /// Returns the reason why the check failed.
-    pub(in crate::api) async fn probe(&self, probe: Probe, check: Check) -> Result<(), String> {
+    pub(in crate::api) async fn probe(
+        &self,
+        probe: HealthProbe,
+        check: HealthCheck,
+    ) -> Result<(), String> {
         // A starting member is not ready. The linearizable read needs no special case, because it waits for the member
         // to catch up. Liveness is unaffected, because a restart would not help.
-        let result =
-            if probe == Probe::Ready && check != Check::LinearizableRead && !self.has_caught_up() {
-                Err(STARTING.to_owned())
-            } else {
-                self.check(check).await
-            };
-        self.results(probe, check).add(result.is_ok());
+        let result = if probe == HealthProbe::Ready
+            && check != HealthCheck::LinearizableRead
+            && !self.has_caught_up()
+        {
+            Err(STARTING.to_owned())
+        } else {
+            self.check(check).await
+        };
+        self.check_results(probe, check).add(result.is_ok());
         result
     }
 
     /// Returns the recorded results of `check` within `probe`.
-    pub(super) fn results(&self, probe: Probe, check: Check) -> &CheckResults {
+    pub(super) fn check_results(&self, probe: HealthProbe, check: HealthCheck) -> &CheckResults {
         &self.health_checks.probes[probe as usize][check as usize]
     }
 
@@ -120,29 +130,31 @@ impl Api {
     ///
     /// # Errors
     /// Returns the reason why the check failed.
-    pub(in crate::api) async fn check(&self, check: Check) -> Result<(), String> {
+    pub(in crate::api) async fn check(&self, check: HealthCheck) -> Result<(), String> {
         match check {
-            Check::DataCorruption if self.sounds(Alarm::Corrupt) => {
+            HealthCheck::DataCorruption if self.is_alarm_active(Alarm::Corrupt) => {
                 Err("alarm activated: CORRUPT".to_owned())
             }
-            Check::NonLearner if self.is_learner() => Err("the member has no vote yet".to_owned()),
-            Check::SerializableRead => self.reads(&self.node.view()),
-            Check::LinearizableRead => {
+            HealthCheck::NonLearner if self.is_learner() => {
+                Err("the member has no vote yet".to_owned())
+            }
+            HealthCheck::SerializableRead => self.check_read(&self.node.view()),
+            HealthCheck::LinearizableRead => {
                 let deadline = Instant::now() + self.node.config().request_timeout();
                 let view = self.node.barrier(deadline).await;
-                self.reads(&view.map_err(|error| format!("etcdserver: {error}"))?)
+                self.check_read(&view.map_err(|error| format!("etcdserver: {error}"))?)
             }
-            Check::DataCorruption | Check::NonLearner => Ok(()),
+            HealthCheck::DataCorruption | HealthCheck::NonLearner => Ok(()),
         }
     }
 
     /// Whether `alarm` is active for any member.
-    pub(in crate::api) fn sounds(&self, alarm: Alarm) -> bool {
+    pub(in crate::api) fn is_alarm_active(&self, alarm: Alarm) -> bool {
         let view = self.node.view();
-        view.state.alarms().any(|(_, sounding)| sounding == alarm)
+        view.state.alarms().any(|(_, active)| active == alarm)
     }
 
-    fn reads(&self, view: &Arc<View>) -> Result<(), String> {
+    fn check_read(&self, view: &Arc<View>) -> Result<(), String> {
         let message = pb::RangeRequest {
             key: Bytes::from_static(b"health"),
             count_only: true,

@@ -10,14 +10,14 @@ use super::error::ApiError;
 use crate::credential::jwt::Claims;
 use crate::credential::simple_token;
 use crate::node::{NodeError, View};
-use crate::observer::Observed;
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, Credential, Identity, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A resolved caller, with the view in which its credential was verified.
-pub(in crate::api) struct Resolved {
+pub(in crate::api) struct ResolvedCaller {
     /// The identity that makes the call.
     pub(in crate::api) caller: Caller,
     /// The view in which the credential was verified. It is at least as recent as the view passed to `resolve`.
@@ -34,18 +34,18 @@ impl Api {
         &self,
         call: &Call,
         view: Arc<View>,
-    ) -> Result<Resolved, ApiError> {
+    ) -> Result<ResolvedCaller, ApiError> {
         let Some(text) = call.token() else {
-            return Ok(self.by_certificate(call, view));
+            return Ok(self.resolve_certificate(call, view));
         };
         if let Some(jwt) = &self.jwt {
             return match jwt.verify(text, self.clock.unix_seconds()) {
                 Some(claims) => self.resolve_claims(call, view, claims).await,
-                None => self.without_token(call, view),
+                None => self.resolve_invalid_token(call, view),
             };
         }
         let Some(key) = simple_token::parse(text) else {
-            return self.without_token(call, view);
+            return self.resolve_invalid_token(call, view);
         };
         let awaited = if planted(Bug::TokenActivationLag) {
             key.index.saturating_sub(1)
@@ -58,13 +58,13 @@ impl Api {
             // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
             match self.catch_up(awaited, call.deadline()).await? {
                 Some(newer) => newer,
-                None => return self.without_token(call, view),
+                None => return self.resolve_invalid_token(call, view),
             }
         };
         let Some(record) = view.state.token(&key) else {
-            return self.without_token(call, view);
+            return self.resolve_invalid_token(call, view);
         };
-        call.acts_for(&record.user);
+        call.set_user(&record.user);
         self.node.token_used(key);
         let identity = Identity::User(
             record.user.clone(),
@@ -74,27 +74,27 @@ impl Api {
             identity,
             auth_revision: view.state.auth_revision(),
         };
-        Ok(Resolved { caller, view })
+        Ok(ResolvedCaller { caller, view })
     }
 
     /// Resolves a call that has no token. With `--client-cert-auth`, the caller is the CN of the client certificate.
     /// Otherwise it is anonymous.
-    fn by_certificate(&self, call: &Call, view: Arc<View>) -> Resolved {
-        let named = call
+    fn resolve_certificate(&self, call: &Call, view: Arc<View>) -> ResolvedCaller {
+        let common_name = call
             .certificate()
             .filter(|_| self.node.config().certificate_names);
-        let caller = match named {
+        let caller = match common_name {
             None => Caller::ANONYMOUS,
             Some(name) => {
                 let user = UserName::from(name);
-                call.acts_for(&user);
+                call.set_user(&user);
                 Caller {
                     identity: Identity::User(user, Credential::Certificate),
                     auth_revision: view.state.auth_revision(),
                 }
             }
         };
-        Resolved { caller, view }
+        ResolvedCaller { caller, view }
     }
 
     /// Resolves the claims of a verified JWT to a caller. If the claimed auth revision is newer than this member's, the
@@ -104,14 +104,14 @@ impl Api {
         call: &Call,
         mut view: Arc<View>,
         claims: Claims,
-    ) -> Result<Resolved, ApiError> {
+    ) -> Result<ResolvedCaller, ApiError> {
         if claims.revision > view.state.auth_revision() {
             view = self.node.barrier(call.deadline()).await?;
             if claims.revision > view.state.auth_revision() {
-                return self.without_token(call, view);
+                return self.resolve_invalid_token(call, view);
             }
         }
-        call.acts_for(&claims.user);
+        call.set_user(&claims.user);
         // Keep the user even if auth is disabled locally. Enabling auth does not change the auth revision, so the token
         // cannot reveal that this member is lagging.
         let identity = if planted(Bug::ClaimIgnoredWhileOff) && !view.state.auth_enabled() {
@@ -123,16 +123,20 @@ impl Api {
             identity,
             auth_revision: view.state.auth_revision(),
         };
-        Ok(Resolved { caller, view })
+        Ok(ResolvedCaller { caller, view })
     }
 
     /// Handles an invalid token. The call is rejected if auth is enabled, and is anonymous otherwise.
-    fn without_token(&self, call: &Call, view: Arc<View>) -> Result<Resolved, ApiError> {
+    fn resolve_invalid_token(
+        &self,
+        call: &Call,
+        view: Arc<View>,
+    ) -> Result<ResolvedCaller, ApiError> {
         if view.state.auth_enabled() {
-            self.served(call, &view);
+            self.report_served(call, &view);
             return Err(ApplyError::InvalidAuthToken.into());
         }
-        Ok(Resolved {
+        Ok(ResolvedCaller {
             caller: Caller::ANONYMOUS,
             view,
         })
@@ -160,13 +164,13 @@ impl Api {
     }
 
     /// Reports to the observer that `call` is checked and answered on `view`.
-    pub(in crate::api) fn served(&self, call: &Call, view: &View) {
-        self.served_at(call, view.applied_index());
+    pub(in crate::api) fn report_served(&self, call: &Call, view: &View) {
+        self.report_served_at(call, view.applied_index());
     }
 
     /// Reports to the observer that `call` is checked and answered at applied index `index`.
-    pub(super) fn served_at(&self, call: &Call, index: u64) {
-        self.node.observer().observe(Observed::Served {
+    pub(super) fn report_served_at(&self, call: &Call, index: u64) {
+        self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),
             index,
         });

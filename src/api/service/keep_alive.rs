@@ -2,7 +2,7 @@
 //! and can be committed together. Responses keep the order of the requests.
 
 use super::Api;
-use super::call::{Failure, Presented};
+use super::call::{CallFailure, CallMetadata};
 use super::error::ApiError;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
@@ -15,31 +15,34 @@ const RENEWALS_PER_STREAM_MAX: usize = 1024;
 
 /// Returns the responses to the `requests` of one keep-alive stream. Each renewal is a separate call with the
 /// credential that opened the stream. A transport error is delivered after the responses to earlier requests.
-pub(in crate::api) fn renewals<E: Send + 'static>(
+pub(in crate::api) fn keep_alive_responses<E: Send + 'static>(
     api: Arc<Api>,
-    presented: Presented,
+    metadata: CallMetadata,
     requests: impl Stream<Item = Result<pb::LeaseKeepAliveRequest, E>>,
-    refusal: fn(Failure) -> E,
+    convert_error: fn(CallFailure) -> E,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, E>> {
     let in_flight = match planted(Bug::KeepAlivesOneAtATime) {
         true => 1,
         false => RENEWALS_PER_STREAM_MAX,
     };
     let start = move |(position, request): (usize, Result<_, E>)| {
-        let (api, mut presented) = (Arc::clone(&api), presented.clone());
+        let (api, mut metadata) = (Arc::clone(&api), metadata.clone());
         if position > 0 {
-            presented.id = presented.id.map(|id| format!("{id}/{position}"));
+            metadata.id = metadata.id.map(|id| format!("{id}/{position}"));
         }
         // A separate task completes the renewal and releases its permits even if the client stops reading responses.
         let task =
-            tokio::spawn(async move { api.renew(presented, request?).await.map_err(refusal) });
-        async move { task.await.unwrap_or_else(|_| Err(refusal(stopped()))) }
+            tokio::spawn(async move { api.renew(metadata, request?).await.map_err(convert_error) });
+        async move {
+            task.await
+                .unwrap_or_else(|_| Err(convert_error(stopped_failure())))
+        }
     };
     requests.enumerate().map(start).buffered(in_flight)
 }
 
-fn stopped() -> Failure {
-    Failure {
+fn stopped_failure() -> CallFailure {
+    CallFailure {
         error: ApiError::Node(NodeError::Stopped),
         request_id: String::new(),
     }
@@ -48,13 +51,13 @@ fn stopped() -> Failure {
 impl Api {
     async fn renew(
         &self,
-        presented: Presented,
+        metadata: CallMetadata,
         request: pb::LeaseKeepAliveRequest,
-    ) -> Result<pb::LeaseKeepAliveResponse, Failure> {
-        let call = self.begin("LeaseKeepAlive", presented);
+    ) -> Result<pb::LeaseKeepAliveResponse, CallFailure> {
+        let call = self.begin("LeaseKeepAlive", metadata);
         // The semaphore is never closed, and every holder releases its permit by its deadline.
         let _permit = self.renewals.acquire().await;
-        let answer = self.lease_keep_alive(&call, request).await;
-        self.finish(&call, answer)
+        let result = self.lease_keep_alive(&call, request).await;
+        self.finish(&call, result)
     }
 }

@@ -3,14 +3,14 @@
 
 use super::Api;
 use super::call::Call;
-use super::decided_early::Reading;
 use super::error::ApiError;
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
+use super::planted_bugs::ReadRequest;
 use super::validate;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{Op, Response as Applied};
-use crate::window::{self, Window};
-use crate::wire::{answer, request};
+use crate::window::{self, DelayWindow};
+use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
 impl Api {
@@ -22,13 +22,14 @@ impl Api {
         validate::range(&message)?;
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
-        let reading = Reading::Range(&range);
-        let Resolved { caller, view } = self.resolve_read(call, serializable, reading).await?;
-        view.state.check_sound()?;
-        self.served(call, &view);
+        let read_request = ReadRequest::Range(&range);
+        let ResolvedCaller { caller, view } =
+            self.resolve_read(call, serializable, read_request).await?;
+        view.state.check_not_corrupt()?;
+        self.report_served(call, &view);
         let found = view.state.range(&caller, &range, &view.values)?;
         self.node.metrics().entries.ranges.add(1);
-        Ok(answer::range_response(self.view_header(&view), found))
+        Ok(response::range_response(self.view_header(&view), found))
     }
 
     pub(in crate::api) async fn put(
@@ -43,7 +44,7 @@ impl Api {
         let Applied::Put(prev_kv) = applied else {
             unreachable!("a put was answered with {applied:?}")
         };
-        Ok(answer::put_response(header, prev_kv))
+        Ok(response::put_response(header, prev_kv))
     }
 
     pub(in crate::api) async fn delete_range(
@@ -61,7 +62,7 @@ impl Api {
         let Applied::DeleteRange(deleted) = applied else {
             unreachable!("a deletion was answered with {applied:?}")
         };
-        Ok(answer::delete_range_response(header, deleted))
+        Ok(response::delete_range_response(header, deleted))
     }
 
     pub(in crate::api) async fn txn(
@@ -72,13 +73,14 @@ impl Api {
         validate::txn(&message, self.node.config().max_txn_ops)?;
         if let Some(serializable) = read_only(&message) {
             let txn = request::txn_from_pb(message)?;
-            let reading = Reading::Txn(&txn);
-            let Resolved { caller, view } = self.resolve_read(call, serializable, reading).await?;
-            view.state.check_sound()?;
-            self.served(call, &view);
+            let read_request = ReadRequest::Txn(&txn);
+            let ResolvedCaller { caller, view } =
+                self.resolve_read(call, serializable, read_request).await?;
+            view.state.check_not_corrupt()?;
+            self.report_served(call, &view);
             let done = view.state.read_txn(&caller, &txn, &view.values)?;
             self.node.metrics().entries.transaction(&done);
-            return Ok(answer::txn_response(self.view_header(&view), done));
+            return Ok(response::txn_response(self.view_header(&view), done));
         }
         let (header, applied) = self
             .write(call, Op::Txn(request::txn_from_pb(message)?))
@@ -86,7 +88,7 @@ impl Api {
         let Applied::Txn(done) = applied else {
             unreachable!("a transaction was answered with {applied:?}")
         };
-        Ok(answer::txn_response(header, done))
+        Ok(response::txn_response(header, done))
     }
 
     /// Compacts the key history up to a revision. With `physical`, the response waits until this member has removed the
@@ -113,22 +115,27 @@ impl Api {
         &self,
         call: &Call,
         serializable: bool,
-        reading: Reading<'_>,
-    ) -> Result<Resolved, ApiError> {
+        read_request: ReadRequest<'_>,
+    ) -> Result<ResolvedCaller, ApiError> {
         if serializable {
             let resolved = self.resolve(call, self.node.view()).await?;
-            return self.part_from_decision(call, resolved, reading).await;
+            return self
+                .planted_split_check_from_read(call, resolved, read_request)
+                .await;
         }
         if self.is_learner() {
             return Err(ApiError::Learner);
         }
-        if let Some(decided) = self.decide_before_barrier(call, reading).await? {
-            return Ok(decided);
+        if let Some(prechecked) = self
+            .planted_check_read_before_barrier(call, read_request)
+            .await?
+        {
+            return Ok(prechecked);
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
-        window::pass(Window::ReadIndexToCheck, self.node.member_id()).await;
-        self.until_not_old(call, resolved).await
+        window::pass(DelayWindow::ReadIndexToCheck, self.node.member_id()).await;
+        self.planted_retry_on_old_revision(call, resolved).await
     }
 }
 
@@ -162,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_as_serializable_as_its_least_serializable_read() {
+    fn read_only_txn_is_serializable_only_if_all_its_ranges_are() {
         let put = pb::RequestOp {
             request: Some(TxnOp::RequestPut(pb::PutRequest::default())),
         };

@@ -4,7 +4,7 @@
 use super::Api;
 use super::call::Call;
 use super::error::ApiError;
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{LeaseGrant, Op, Response as Applied};
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl Api {
         call: &Call,
         message: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let lease = view.state.lease(&caller, message.id, message.keys)?;
         let (ttl, granted_ttl, keys) = match lease {
             Some((lease, keys)) => (self.seconds_left(message.id), lease.ttl, keys),
@@ -86,7 +86,7 @@ impl Api {
         call: &Call,
         pb::LeaseLeasesRequest {}: pb::LeaseLeasesRequest,
     ) -> Result<pb::LeaseLeasesResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let ids = view.state.lease_ids(&caller)?;
         Ok(pb::LeaseLeasesResponse {
             header: Some(self.view_header(&view)),
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortest_lease_outlasts_an_election() {
+    fn minimum_lease_ttl_outlasts_an_election() {
         assert_eq!(shortest_ttl(Duration::from_secs(1)), 2);
         assert_eq!(shortest_ttl(Duration::from_secs(2)), 3);
         assert_eq!(shortest_ttl(Duration::from_millis(100)), 1);

@@ -2,39 +2,39 @@
 //! [`error::ApiError`]. A request is validated, its caller is resolved, and it is then either proposed to raft or
 //! answered from a view.
 
+mod admission;
 mod auth;
 pub(super) mod call;
 mod cluster;
-mod decided_early;
 pub(super) mod error;
 pub(super) mod health;
 pub(super) mod identity;
-mod identity_slot;
 pub(super) mod keep_alive;
 mod kv;
-mod leader;
 mod lease;
 mod maintenance;
 mod metrics;
+mod planted_bugs;
+mod planted_identity_slot;
 mod queue;
-mod range_parts;
+mod range_stream;
 pub(super) mod startup;
 pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
 
 use crate::credential::jwt::Jwt;
-use crate::credential::passwords::Passwords;
-use crate::metrics::{Calls, HealthChecks};
+use crate::credential::passwords::PasswordHasher;
+use crate::metrics::{HealthChecks, RpcMetrics};
 use crate::node::{Node, View};
-use crate::observer::Observed;
+use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{Background, Clock, Traffic, Watched};
+use crate::platform::{BackgroundPool, Clock, Traffic, WatchedValue};
 use crate::state::{ApplyError, Caller, Command, Op, Response};
-use crate::window::{self, Window};
-use call::{Call, Failure, Presented};
+use crate::window::{self, DelayWindow};
+use call::{Call, CallFailure, CallMetadata};
 use error::ApiError;
-use identity_slot::IdentitySlot;
+use planted_identity_slot::PlantedIdentitySlot;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -52,28 +52,28 @@ const BACKUPS_MAX: usize = 3;
 const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
 /// The components that a member uses to verify credentials: password hashing, JWT keys and a clock.
-pub(crate) struct Credentials {
-    pub(crate) passwords: Passwords,
+pub(crate) struct CredentialVerifiers {
+    pub(crate) passwords: PasswordHasher,
     pub(crate) jwt: Option<Jwt>,
     pub(crate) clock: Clock,
 }
 
 /// Settings and shared handles for metrics, health reporting and shutdown.
-pub(super) struct Telling {
+pub(super) struct MonitoringOptions {
     /// Whether the metrics include histograms of call durations.
-    pub(super) times_calls: bool,
+    pub(super) record_call_durations: bool,
     /// Byte counters for the connections of gRPC clients.
     pub(super) traffic: Arc<Traffic>,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
-    pub(super) yields_to_defragment: bool,
+    pub(super) not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down.
-    pub(super) closing: Watched<bool>,
+    pub(super) closing: WatchedValue<bool>,
 }
 
 /// A member's implementation of etcd's API, with the state that all calls share.
 pub(super) struct Api {
     node: Node,
-    passwords: Passwords,
+    passwords: PasswordHasher,
     /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
     clock: Clock,
@@ -84,30 +84,37 @@ pub(super) struct Api {
     /// Limits the backups that are being sent. Each holds one permit.
     backups: Arc<Semaphore>,
     /// Background worker that reads backups from the store.
-    background: Arc<Background>,
+    background: Arc<BackgroundPool>,
     /// Start time of the member, in nanoseconds since the Unix epoch.
     started: i64,
     /// Whether auth was enabled when the member started. Used only by a planted bug.
-    auth_at_start: bool,
+    planted_auth_enabled_at_start: bool,
     /// Metrics of all gRPC calls.
-    calls: Arc<Calls>,
+    calls: Arc<RpcMetrics>,
     health_checks: HealthChecks,
     traffic: Arc<Traffic>,
-    yields_to_defragment: bool,
+    not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
-    closing: Watched<bool>,
+    closing: WatchedValue<bool>,
     /// Caller identity that is shared between calls. Used only by planted bugs.
-    identity_slot: IdentitySlot,
+    planted_identity_slot: PlantedIdentitySlot,
 }
 
 impl Api {
-    pub(super) fn new(node: Node, credentials: Credentials, telling: Telling) -> Api {
+    pub(super) fn new(
+        node: Node,
+        credentials: CredentialVerifiers,
+        monitoring: MonitoringOptions,
+    ) -> Api {
         Api {
-            auth_at_start: node.view().state.auth_enabled(),
+            planted_auth_enabled_at_start: node.view().state.auth_enabled(),
             node,
             passwords: credentials.passwords,
             jwt: credentials.jwt,
-            calls: Arc::new(Calls::new(credentials.clock.clone(), telling.times_calls)),
+            calls: Arc::new(RpcMetrics::new(
+                credentials.clock.clone(),
+                monitoring.record_call_durations,
+            )),
             started: credentials.clock.unix_nanos(),
             clock: credentials.clock,
             token_waiters: Semaphore::new(TOKEN_WAITERS_MAX),
@@ -115,16 +122,16 @@ impl Api {
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
             health_checks: HealthChecks::default(),
-            traffic: telling.traffic,
-            yields_to_defragment: telling.yields_to_defragment,
-            closing: telling.closing,
-            identity_slot: IdentitySlot::default(),
+            traffic: monitoring.traffic,
+            not_serving_during_defrag: monitoring.not_serving_during_defrag,
+            closing: monitoring.closing,
+            planted_identity_slot: PlantedIdentitySlot::default(),
         }
     }
 
     /// Whether the CN of a client certificate identifies the caller. This requires both `--client-cert-auth` and
     /// enabled auth.
-    pub(super) fn takes_certificates(&self) -> bool {
+    pub(super) fn uses_certificate_identity(&self) -> bool {
         self.node.config().certificate_names && self.node.view().state.auth_enabled()
     }
 
@@ -134,35 +141,40 @@ impl Api {
     }
 
     /// Returns the metrics of gRPC calls.
-    pub(super) fn calls(&self) -> &Arc<Calls> {
+    pub(super) fn calls(&self) -> &Arc<RpcMetrics> {
         &self.calls
     }
 
     /// Starts a call. Its request timeout runs from this moment.
-    pub(super) fn begin(&self, rpc: &'static str, presented: Presented) -> Call {
-        Call::begin(rpc, presented, self.node.config().request_timeout())
+    pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> Call {
+        Call::begin(rpc, metadata, self.node.config().request_timeout())
     }
 
     /// Logs the outcome of a call and attaches the request id to an error.
-    pub(super) fn finish<R>(&self, call: &Call, answer: Result<R, ApiError>) -> Result<R, Failure> {
-        call.finish(answer, || self.node.next_request_id())
+    pub(super) fn finish<R>(
+        &self,
+        call: &Call,
+        result: Result<R, ApiError>,
+    ) -> Result<R, CallFailure> {
+        call.finish(result, || self.node.next_request_id())
     }
 
     /// Proposes `op` on behalf of the caller and waits until this member has applied it.
     async fn write(&self, call: &Call, op: Op) -> Result<(pb::ResponseHeader, Response), ApiError> {
-        let view = self.view_for_write(call, &op).await?;
+        let view = self.planted_barrier_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
         let view = Arc::clone(&resolved.view);
-        let caller = self.decide_write(resolved, &op)?;
+        let caller = self.planted_check_write_early(resolved, &op)?;
         // An invalid token is ignored while auth is disabled. This member may lag, however, and auth may be enabled by
         // the time the entry is applied.
-        let is_ignored =
-            caller == Caller::ANONYMOUS && call.token().is_some() && !names_nobody(&op);
+        let token_was_ignored = caller == Caller::ANONYMOUS
+            && call.token().is_some()
+            && !adds_user_with_empty_name(&op);
         self.check_space(call, &view, &op).await?;
         drop(view);
-        window::pass(Window::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();
-        self.tell_proposed(call, request_id, &op);
+        self.report_proposed(call, request_id, &op);
         let outcome = self
             .node
             .propose(
@@ -177,22 +189,24 @@ impl Api {
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
             // Report that the token is invalid. Otherwise the client would never log in again.
-            Err(ApplyError::UserEmpty) if is_ignored => Err(ApplyError::InvalidAuthToken.into()),
+            Err(ApplyError::UserEmpty) if token_was_ignored => {
+                Err(ApplyError::InvalidAuthToken.into())
+            }
             result => Ok((header, result?)),
         }
     }
 
     /// Reports to the observer that an entry is being proposed for `call`.
-    fn tell_proposed(&self, call: &Call, request_id: u64, op: &Op) {
+    fn report_proposed(&self, call: &Call, request_id: u64, op: &Op) {
         let call_id = call.id();
-        self.node.observer().observe(if call.has_steps() {
-            Observed::Step {
+        self.node.observer().observe(if call.is_composite() {
+            ObservedEvent::Step {
                 call: call_id,
                 request_id,
                 op,
             }
         } else {
-            Observed::Proposed {
+            ObservedEvent::Proposed {
                 call: call_id,
                 request_id,
             }
@@ -215,6 +229,6 @@ impl Api {
 }
 
 /// Whether `op` adds a user with an empty name. Such an operation fails with `UserEmpty` for any caller.
-fn names_nobody(op: &Op) -> bool {
+fn adds_user_with_empty_name(op: &Op) -> bool {
     matches!(op, Op::UserAdd(user) if user.name.as_str().is_empty())
 }

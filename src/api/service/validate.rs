@@ -64,8 +64,8 @@ const NESTING_MAX: usize = 40;
 /// failure lists. That size plus the sizes of the enclosing transactions must not exceed `ops_max`.
 pub(in crate::api) fn txn(request: &pb::TxnRequest, ops_max: usize) -> Result<(), RequestError> {
     txn_ops(request, ops_max, NESTING_MAX)?;
-    branch_footprint(&request.success)?;
-    branch_footprint(&request.failure)?;
+    branch_write_set(&request.success)?;
+    branch_write_set(&request.failure)?;
     Ok(())
 }
 
@@ -116,9 +116,9 @@ fn txn_op(op: &pb::RequestOp, ops_max: usize, nesting_max: usize) -> Result<(), 
 
 /// The keys that one branch of a transaction may put or delete.
 #[derive(Default)]
-struct Footprint {
+struct BranchWriteSet {
     puts: BTreeSet<Bytes>,
-    deletes: Deletes,
+    deletes: DeletedRanges,
 }
 
 /// Collects the keys that a branch writes, and rejects a branch that puts a key twice or both puts and deletes it.
@@ -126,36 +126,36 @@ struct Footprint {
 /// The two branches of a nested transaction are mutually exclusive, so they may write the same key. As in etcd, a
 /// delete in a nested transaction conflicts with puts in later nested transactions and in the branch itself, but not
 /// with puts in earlier nested transactions.
-fn branch_footprint(ops: &[pb::RequestOp]) -> Result<Footprint, RequestError> {
-    let mut footprint = Footprint::default();
+fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestError> {
+    let mut write_set = BranchWriteSet::default();
     for op in ops {
         if let Some(Request::RequestDeleteRange(request)) = &op.request {
-            footprint.deletes.add(&request.key, &request.range_end);
+            write_set.deletes.add(&request.key, &request.range_end);
         }
     }
     for op in ops {
         if let Some(Request::RequestTxn(request)) = &op.request {
-            let success = branch_footprint(&request.success)?;
-            let failure = branch_footprint(&request.failure)?;
+            let success = branch_write_set(&request.success)?;
+            let failure = branch_write_set(&request.failure)?;
             for key in &success.puts {
-                footprint.put(key, None)?;
+                write_set.put(key, None)?;
             }
             for key in &failure.puts {
-                footprint.put(key, Some(&success.puts))?;
+                write_set.put(key, Some(&success.puts))?;
             }
-            footprint.deletes.add_all(&success.deletes);
-            footprint.deletes.add_all(&failure.deletes);
+            write_set.deletes.add_all(&success.deletes);
+            write_set.deletes.add_all(&failure.deletes);
         }
     }
     for op in ops {
         if let Some(Request::RequestPut(request)) = &op.request {
-            footprint.put(&request.key, None)?;
+            write_set.put(&request.key, None)?;
         }
     }
-    Ok(footprint)
+    Ok(write_set)
 }
 
-impl Footprint {
+impl BranchWriteSet {
     /// Adds a put, or fails if it conflicts with another write. `excluded` holds the puts of a mutually exclusive
     /// branch, which do not conflict.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
@@ -170,9 +170,9 @@ impl Footprint {
 
 /// A union of deleted key ranges, stored as disjoint intervals that map the start key to the exclusive end key.
 #[derive(Default)]
-struct Deletes(BTreeMap<Bytes, Bytes>);
+struct DeletedRanges(BTreeMap<Bytes, Bytes>);
 
-impl Deletes {
+impl DeletedRanges {
     /// Adds a range in its wire form. A `range_end` of one zero byte normally means "all keys from `key` on". As in
     /// etcd, it is taken literally here, so the range is empty. A transaction may therefore delete everything and then
     /// put keys.
@@ -185,7 +185,7 @@ impl Deletes {
         self.insert(key.clone(), end);
     }
 
-    fn add_all(&mut self, other: &Deletes) {
+    fn add_all(&mut self, other: &DeletedRanges) {
         for (start, end) in &other.0 {
             self.insert(start.clone(), end.clone());
         }
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_branch_changes_a_key_once() {
+    fn txn_branch_cannot_write_the_same_key_twice() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(vec![put_op("a"), put_op("b")], Ok(()));
         check(vec![put_op("a"), put_op("a")], duplicate);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_transactions_count_for_the_branch_around_them() {
+    fn nested_txn_writes_conflict_with_the_enclosing_branch() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(
             vec![put_op("a"), nested(vec![put_op("a")], vec![])],
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn the_two_branches_do_not_count_together() {
+    fn success_and_failure_branches_may_write_the_same_key() {
         let request = pb::TxnRequest {
             success: vec![put_op("a")],
             failure: vec![put_op("a")],
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn nesting_uses_up_the_limit() {
+    fn nested_txn_operations_count_towards_the_operation_limit() {
         let two = || vec![put_op("a"), put_op("b")];
         let request = |success| pb::TxnRequest {
             success,
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_nested_can_be_read_in_the_log() {
+    fn deepest_allowed_txn_round_trips_through_a_log_entry() {
         let deep = |levels: usize| {
             let inner = pb::TxnRequest {
                 success: vec![put_op("a")],
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn single_requests_that_make_no_sense_are_refused() {
+    fn invalid_put_delete_and_range_requests_are_rejected() {
         let ok = pb::PutRequest {
             key: "k".into(),
             ..Default::default()
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_a_transaction_that_make_no_sense_are_refused() {
+    fn txn_with_invalid_operation_or_comparison_is_rejected() {
         check(vec![put_op("")], Err(RequestError::EmptyKey));
         check(
             vec![pb::RequestOp { request: None }],

@@ -1,7 +1,7 @@
 //! Tests of the gRPC health service and the metrics of simulated members.
 
-use super::http::ask;
-use super::world::{World, refusal, simulate};
+use super::http::http_get;
+use super::test_cluster::{TestCluster, error_code_and_text, simulate};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::Channel;
 use pb::maintenance_client::MaintenanceClient;
@@ -13,44 +13,47 @@ use tonic_health::pb::health_check_response::ServingStatus::{
 };
 use tonic_health::pb::health_client::HealthClient;
 
-fn question(service: &str) -> HealthCheckRequest {
+fn health_request(service: &str) -> HealthCheckRequest {
     HealthCheckRequest {
         service: service.to_owned(),
     }
 }
 
-fn client(world: &World, at: usize) -> HealthClient<Channel> {
-    HealthClient::new(world.client(at).channel)
+fn client(cluster: &TestCluster, at: usize) -> HealthClient<Channel> {
+    HealthClient::new(cluster.client(at).channel)
 }
 
 #[test]
-fn the_server_as_a_whole_serves_and_nothing_else_is_known() {
-    simulate(1, None, |world| async move {
-        world.guard().await;
-        let mut health = client(&world, 1);
+fn grpc_health_reports_serving_and_rejects_unknown_services() {
+    simulate(1, None, |cluster| async move {
+        cluster.enable_auth().await;
+        let mut health = client(&cluster, 1);
         // The health client sends no token.
-        let answer = health.check(question("")).await.unwrap().into_inner();
-        assert_eq!(answer.status(), Serving);
-        let unknown = health.check(question("etcdserverpb.KV")).await;
-        assert_eq!(refusal(&unknown), Some((5, "unknown service")));
-        let mut watch = health.watch(question("etcdserverpb.KV")).await.unwrap();
-        let answer = watch.get_mut().message().await.unwrap().unwrap();
-        assert_eq!(answer.status(), ServiceUnknown);
+        let response = health.check(health_request("")).await.unwrap().into_inner();
+        assert_eq!(response.status(), Serving);
+        let unknown = health.check(health_request("etcdserverpb.KV")).await;
+        assert_eq!(error_code_and_text(&unknown), Some((5, "unknown service")));
+        let mut watch = health
+            .watch(health_request("etcdserverpb.KV"))
+            .await
+            .unwrap();
+        let response = watch.get_mut().message().await.unwrap().unwrap();
+        assert_eq!(response.status(), ServiceUnknown);
     });
 }
 
 #[test]
-fn a_member_that_defragments_says_that_it_does_not_serve() {
-    simulate(1, None, |world| async move {
-        let root = world.guard().await;
-        let mut watch = client(&world, 0).watch(question("")).await.unwrap();
+fn grpc_health_reports_not_serving_during_defragmentation() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        let mut watch = client(&cluster, 0).watch(health_request("")).await.unwrap();
         let mut next = async || -> ServingStatus {
-            let answer = watch.get_mut().message().await.unwrap();
-            answer.unwrap().status()
+            let response = watch.get_mut().message().await.unwrap();
+            response.unwrap().status()
         };
         assert_eq!(next().await, Serving);
         let mut maintenance = MaintenanceClient::new(root.channel.clone());
-        let defragment = root.signed(pb::DefragmentRequest {});
+        let defragment = root.build_request(pb::DefragmentRequest {});
         maintenance.defragment(defragment).await.unwrap();
         assert_eq!([next().await, next().await], [NotServing, Serving]);
     });
@@ -58,7 +61,7 @@ fn a_member_that_defragments_says_that_it_does_not_serve() {
 
 /// Returns the value of the metric `name`, which includes its labels, from member `at`.
 async fn metric(at: usize, name: &str) -> f64 {
-    let (status, text) = ask(at, "/metrics").await;
+    let (status, text) = http_get(at, "/metrics").await;
     assert_eq!(status, 200);
     let value = text.lines().find_map(|line| {
         let (found, value) = line.rsplit_once(' ')?;
@@ -68,9 +71,14 @@ async fn metric(at: usize, name: &str) -> f64 {
 }
 
 #[test]
-fn metrics_tell_of_a_leader_that_is_lost() {
-    simulate(1, None, |world| async move {
-        let token = world.guard().await.login("root", "rootpw").await.unwrap();
+fn metrics_reflect_leader_loss_and_failed_proposals() {
+    simulate(1, None, |cluster| async move {
+        let token = cluster
+            .enable_auth()
+            .await
+            .login("root", "rootpw")
+            .await
+            .unwrap();
         let mut leader = 0;
         while metric(leader, "etcd_server_is_leader").await == 0.0 {
             leader += 1;
@@ -82,8 +90,8 @@ fn metrics_tell_of_a_leader_that_is_lost() {
             metric(leader, "etcd_server_proposals_failed_total").await,
         );
         assert_eq!(metric(other, "etcd_server_has_leader").await, 1.0);
-        world.isolate(leader);
-        let client = world.client(leader).with("token", &token);
+        cluster.isolate(leader);
+        let client = cluster.client(leader).with("token", &token);
         assert!(client.set("foo", "lost").await.is_err());
         sleep(Duration::from_secs(5)).await;
         assert_eq!(metric(leader, "etcd_server_has_leader").await, 0.0);

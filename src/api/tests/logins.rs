@@ -1,6 +1,6 @@
 //! Tests of logins: the race with a password change, the planted bugs in that race, and the retry limit.
 
-use super::world::{refusal, simulate};
+use super::test_cluster::{error_code_and_text, simulate};
 use crate::planted::Bug;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -12,21 +12,21 @@ const AUTH_FAILED: (i32, &str) = (
 
 /// Outcome of a login with the old password that races with a password change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Race {
+enum LoginRaceOutcome {
     /// The login failed and no token was issued.
-    Refused,
+    Rejected,
     /// A token was issued, but it was invalid once the change was acknowledged.
-    IssuedAndDropped,
+    IssuedAndRevoked,
     /// A token was issued and stayed valid after the change. This is a violation.
     Survived,
 }
 
 /// Changes a password while a login with the old password is in progress. The seed sets the login's start time.
-fn race(seed: u64, bug: Option<Bug>) -> Race {
-    simulate(seed, bug, move |world| async move {
-        let root = world.guard().await;
+fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginRaceOutcome {
+    simulate(seed, bug, move |cluster| async move {
+        let root = cluster.enable_auth().await;
         let login = tokio::spawn({
-            let client = world.client(1);
+            let client = cluster.client(1);
             async move {
                 sleep(Duration::from_millis(seed * 5)).await;
                 client.login("alice", "alicepw").await
@@ -37,69 +37,82 @@ fn race(seed: u64, bug: Option<Bug>) -> Race {
         sleep(Duration::from_millis(60)).await;
         root.change_password("alice", "newpw").await.unwrap();
         let Ok(token) = login.await.unwrap() else {
-            return Race::Refused;
+            return LoginRaceOutcome::Rejected;
         };
-        let used = world
+        let used = cluster
             .client(2)
             .with("token", &token)
             .get("foo", false)
             .await;
-        match refusal(&used) {
-            None => Race::Survived,
-            Some(refused) => {
-                assert_eq!(refused, (16, "etcdserver: invalid auth token"));
-                Race::IssuedAndDropped
+        match error_code_and_text(&used) {
+            None => LoginRaceOutcome::Survived,
+            Some(error) => {
+                assert_eq!(error, (16, "etcdserver: invalid auth token"));
+                LoginRaceOutcome::IssuedAndRevoked
             }
         }
     })
 }
 
-fn races(bug: Option<Bug>) -> Vec<Race> {
-    let mut seen: Vec<Race> = (0..24).map(|seed| race(seed, bug)).collect();
-    seen.sort_unstable();
-    seen.dedup();
-    seen
+fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginRaceOutcome> {
+    let mut outcomes: Vec<LoginRaceOutcome> =
+        (0..24).map(|seed| run_login_race(seed, bug)).collect();
+    outcomes.sort_unstable();
+    outcomes.dedup();
+    outcomes
 }
 
 #[test]
-fn no_token_of_an_old_password_outlives_its_change() {
-    assert_eq!(races(None), [Race::Refused, Race::IssuedAndDropped]);
+fn token_for_old_password_never_survives_password_change() {
+    assert_eq!(
+        distinct_race_outcomes(None),
+        [
+            LoginRaceOutcome::Rejected,
+            LoginRaceOutcome::IssuedAndRevoked
+        ]
+    );
 }
 
 #[test]
-fn reading_the_epoch_after_the_comparison_would_let_one_survive() {
-    assert!(races(Some(Bug::AuthnChangepwToctouC)).contains(&Race::Survived));
+fn planted_late_epoch_read_lets_token_survive_password_change() {
+    assert!(
+        distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
+            .contains(&LoginRaceOutcome::Survived)
+    );
 }
 
 #[test]
-fn issuing_without_looking_at_the_epoch_would_let_one_survive() {
-    assert!(races(Some(Bug::AuthnChangepwToctouA)).contains(&Race::Survived));
+fn planted_missing_epoch_check_lets_token_survive_password_change() {
+    assert!(
+        distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
+            .contains(&LoginRaceOutcome::Survived)
+    );
 }
 
 #[test]
-fn a_password_that_becomes_right_during_its_comparison_is_compared_again() {
+fn login_retries_when_password_changes_during_verification() {
     for seed in 0..5 {
-        simulate(seed, None, |world| async move {
-            let root = world.guard().await;
+        simulate(seed, None, |cluster| async move {
+            let root = cluster.enable_auth().await;
             let change = tokio::spawn(async move { root.change_password("alice", "newpw").await });
             // The new hash is stored 80 to 120 ms after the call. The login starts to verify against the old hash
             // before that.
             sleep(Duration::from_millis(60)).await;
-            world.client(1).login("alice", "newpw").await.unwrap();
+            cluster.client(1).login("alice", "newpw").await.unwrap();
             change.await.unwrap().unwrap();
         });
     }
 }
 
 #[test]
-fn a_wrong_password_and_an_unknown_user_cost_the_same() {
-    simulate(1, None, |world| async move {
-        world.guard().await;
-        let client = world.client(1);
+fn wrong_password_and_unknown_user_both_cost_a_hash_comparison() {
+    simulate(1, None, |cluster| async move {
+        cluster.enable_auth().await;
+        let client = cluster.client(1);
         for (name, password) in [("alice", "wrong"), ("nobody", "wrong")] {
             let start = tokio::time::Instant::now();
             assert_eq!(
-                refusal(&client.login(name, password).await),
+                error_code_and_text(&client.login(name, password).await),
                 Some(AUTH_FAILED)
             );
             assert!(
@@ -111,49 +124,52 @@ fn a_wrong_password_and_an_unknown_user_cost_the_same() {
 }
 
 #[test]
-fn a_login_gives_up_on_a_user_that_never_rests() {
-    simulate(1, None, |world| async move {
-        let root = world.guard().await;
+fn login_times_out_if_password_keeps_changing() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
         let hash = bcrypt::hash("alicepw", 4).unwrap();
-        let restless = tokio::spawn(async move {
+        let password_changer = tokio::spawn(async move {
             loop {
                 root.change_hash("alice", &hash).await.unwrap();
             }
         });
-        let login = world.client(1).login("alice", "alicepw").await;
-        assert_eq!(refusal(&login), Some((14, "etcdserver: request timed out")));
-        restless.abort();
+        let login = cluster.client(1).login("alice", "alicepw").await;
+        assert_eq!(
+            error_code_and_text(&login),
+            Some((14, "etcdserver: request timed out"))
+        );
+        password_changer.abort();
         // Other users are unaffected, and the user can log in once the password stops changing.
-        world.client(1).login("root", "rootpw").await.unwrap();
-        world.client(1).login("alice", "alicepw").await.unwrap();
+        cluster.client(1).login("root", "rootpw").await.unwrap();
+        cluster.client(1).login("alice", "alicepw").await.unwrap();
     });
 }
 
 /// Logs in with a new password on an isolated member that has not applied the change. The member is reconnected during
 /// the login.
-fn login_at_a_laggard(bug: Option<Bug>) -> Result<String, tonic::Status> {
-    simulate(3, bug, |world| async move {
-        let root = world.guard().await;
-        world.isolate(2);
+fn login_on_lagging_member(bug: Option<Bug>) -> Result<String, tonic::Status> {
+    simulate(3, bug, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        cluster.isolate(2);
         // Retry, because the isolated member may have been the leader.
         while root.change_password("alice", "newpw").await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
-        let client = world.client(2);
+        let client = cluster.client(2);
         let login = tokio::spawn(async move { client.login("alice", "newpw").await });
         sleep(Duration::from_secs(1)).await;
-        world.heal(2);
+        cluster.heal(2);
         login.await.unwrap()
     })
 }
 
 #[test]
-fn a_lagging_member_does_not_refuse_a_new_password() {
-    login_at_a_laggard(None).unwrap();
+fn lagging_member_accepts_new_password() {
+    login_on_lagging_member(None).unwrap();
 }
 
 #[test]
-fn a_login_without_barriers_would_refuse_a_new_password() {
-    let login = login_at_a_laggard(Some(Bug::AuthnChangepwToctouB));
-    assert_eq!(refusal(&login), Some(AUTH_FAILED));
+fn planted_login_without_barrier_rejects_new_password() {
+    let login = login_on_lagging_member(Some(Bug::AuthnChangepwToctouB));
+    assert_eq!(error_code_and_text(&login), Some(AUTH_FAILED));
 }

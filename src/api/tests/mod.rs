@@ -6,11 +6,11 @@
 mod health;
 mod http;
 mod leases;
-mod lifetimes;
 mod logins;
-mod observed;
+mod observer;
 mod queues;
 mod range_stream;
+mod test_cluster;
+mod token_expiry;
 mod tokens;
 mod watches;
-mod world;

@@ -1,6 +1,6 @@
 //! Tests of the Lock service: long waits, cancellation, retries and loss of permission.
 
-use super::world::{Client, World, refusal, simulate_with};
+use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate_with};
 use crate::pb::authpb::{Permission, permission};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, lock_client::LockClient};
@@ -16,16 +16,16 @@ const TOKEN_TTL: Duration = Duration::from_secs(5);
 
 const SECOND: Duration = Duration::from_secs(1);
 
-async fn lock(client: &Client, lease: i64) -> Result<LockResponse, Status> {
+async fn lock(client: &TestClient, lease: i64) -> Result<LockResponse, Status> {
     let name = "q".into();
-    let mut request = client.signed(LockRequest { name, lease });
+    let mut request = client.build_request(LockRequest { name, lease });
     request.metadata_mut().remove("grpc-timeout");
     let mut service = LockClient::new(client.channel.clone());
     Ok(service.lock(request).await?.into_inner())
 }
 
 /// Starts a `Lock` call in the background and asserts that it blocks.
-async fn waiting(client: &Client, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
+async fn spawn_waiter(client: &TestClient, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
     let client = client.clone();
     let waiting = tokio::spawn(async move { lock(&client, lease).await });
     sleep(SECOND).await;
@@ -33,21 +33,21 @@ async fn waiting(client: &Client, lease: i64) -> JoinHandle<Result<LockResponse,
     waiting
 }
 
-async fn unlock(client: &Client, held: LockResponse) {
-    let request = client.signed(UnlockRequest { key: held.key });
+async fn unlock(client: &TestClient, held: LockResponse) {
+    let request = client.build_request(UnlockRequest { key: held.key });
     let mut service = LockClient::new(client.channel.clone());
     service.unlock(request).await.unwrap();
 }
 
-async fn grant(client: &Client, id: i64) {
-    let request = client.signed(pb::LeaseGrantRequest { id, ttl: 3000 });
+async fn grant(client: &TestClient, id: i64) {
+    let request = client.build_request(pb::LeaseGrantRequest { id, ttl: 3000 });
     let mut service = LeaseClient::new(client.channel.clone());
     service.lease_grant(request).await.unwrap();
 }
 
 /// Returns the number of keys in the lock's queue, counting the holder and all waiters.
-async fn places(client: &Client) -> i64 {
-    let request = client.signed(pb::RangeRequest {
+async fn queue_length(client: &TestClient) -> i64 {
+    let request = client.build_request(pb::RangeRequest {
         key: "q/".into(),
         range_end: "q0".into(),
         count_only: true,
@@ -58,12 +58,12 @@ async fn places(client: &Client) -> i64 {
 }
 
 /// Enables auth and returns clients for `root` on member 0 and `bob` on member 1. `bob` may only use the lock `q`.
-async fn guard(world: &World) -> (Client, Client) {
-    let root = world.guard().await;
+async fn set_up_users(cluster: &TestCluster) -> (TestClient, TestClient) {
+    let root = cluster.enable_auth().await;
     let mut auth = root.auth();
     let name = "locker".to_owned();
     let role = pb::AuthRoleAddRequest { name: name.clone() };
-    auth.role_add(root.signed(role)).await.unwrap();
+    auth.role_add(root.build_request(role)).await.unwrap();
     let grant = pb::AuthRoleGrantPermissionRequest {
         name: name.clone(),
         perm: Some(Permission {
@@ -72,7 +72,7 @@ async fn guard(world: &World) -> (Client, Client) {
             range_end: "q0".into(),
         }),
     };
-    auth.role_grant_permission(root.signed(grant))
+    auth.role_grant_permission(root.build_request(grant))
         .await
         .unwrap();
     let add = pb::AuthUserAddRequest {
@@ -80,126 +80,128 @@ async fn guard(world: &World) -> (Client, Client) {
         password: "bobpw".to_owned(),
         ..Default::default()
     };
-    auth.user_add(root.signed(add)).await.unwrap();
+    auth.user_add(root.build_request(add)).await.unwrap();
     let user = "bob".to_owned();
-    let give = pb::AuthUserGrantRoleRequest { user, role: name };
-    auth.user_grant_role(root.signed(give)).await.unwrap();
-    (root, bob(world).await)
+    let grant_role = pb::AuthUserGrantRoleRequest { user, role: name };
+    auth.user_grant_role(root.build_request(grant_role))
+        .await
+        .unwrap();
+    (root, log_in_bob(cluster).await)
 }
 
-async fn bob(world: &World) -> Client {
-    let client = world.client(1);
+async fn log_in_bob(cluster: &TestCluster) -> TestClient {
+    let client = cluster.client(1);
     let token = client.login("bob", "bobpw").await.unwrap();
     client.with("token", &token)
 }
 
 /// Logs in as `root` again, for use after the earlier token has expired.
-async fn root(world: &World) -> Client {
-    let client = world.client(0);
+async fn log_in_root(cluster: &TestCluster) -> TestClient {
+    let client = cluster.client(0);
     let token = client.login("root", "rootpw").await.unwrap();
     client.with("token", &token)
 }
 
 #[test]
-fn a_client_waits_for_longer_than_its_token_and_its_lease_live() {
-    simulate_with(TOKEN_TTL, 1, None, |world: World| async move {
-        let (admin, bob) = guard(&world).await;
+fn lock_waiter_outlasts_its_token_ttl_and_implicit_lease_ttl() {
+    simulate_with(TOKEN_TTL, 1, None, |cluster: TestCluster| async move {
+        let (admin, bob) = set_up_users(&cluster).await;
         grant(&admin, 7).await;
         let held = lock(&admin, 7).await.unwrap();
-        let waits = waiting(&bob, 0).await;
+        let waiter = spawn_waiter(&bob, 0).await;
         sleep(200 * SECOND).await;
-        assert!(!waits.is_finished());
-        let admin = root(&world).await;
+        assert!(!waiter.is_finished());
+        let admin = log_in_root(&cluster).await;
         unlock(&admin, held).await;
-        let got = timeout(SECOND, waits).await.unwrap().unwrap().unwrap();
-        let next = waiting(&admin, 7).await;
+        let acquired = timeout(SECOND, waiter).await.unwrap().unwrap().unwrap();
+        let next = spawn_waiter(&admin, 7).await;
         // The implicit lease is no longer renewed, so the lock is released when it expires.
         let next = timeout(90 * SECOND, next).await.unwrap().unwrap().unwrap();
-        assert_ne!(got.key, next.key);
-        assert_eq!(places(&root(&world).await).await, 1);
+        assert_ne!(acquired.key, next.key);
+        assert_eq!(queue_length(&log_in_root(&cluster).await).await, 1);
     });
 }
 
 #[test]
-fn who_gives_up_leaves_no_key_behind() {
-    simulate_with(TOKEN_TTL, 2, None, |world: World| async move {
-        let (admin, bob) = guard(&world).await;
+fn cancelled_lock_waiter_leaves_no_key_behind() {
+    simulate_with(TOKEN_TTL, 2, None, |cluster: TestCluster| async move {
+        let (admin, bob) = set_up_users(&cluster).await;
         for lease in [7, 8] {
             grant(&admin, lease).await;
         }
         let held = lock(&admin, 7).await.unwrap();
-        let gives_up = [waiting(&bob, 0).await, waiting(&bob, 8).await];
-        assert_eq!(places(&admin).await, 3);
+        let cancelled_waiters = [spawn_waiter(&bob, 0).await, spawn_waiter(&bob, 8).await];
+        assert_eq!(queue_length(&admin).await, 3);
         sleep(20 * SECOND).await;
         // The waiters' tokens have expired, and their member has no quorum when they cancel.
-        world.isolate(1);
-        for waits in gives_up {
-            waits.abort();
+        cluster.isolate(1);
+        for waiter in cancelled_waiters {
+            waiter.abort();
         }
         sleep(10 * SECOND).await;
-        world.heal(1);
+        cluster.heal(1);
         sleep(10 * SECOND).await;
-        let admin = root(&world).await;
-        assert_eq!(places(&admin).await, 1);
+        let admin = log_in_root(&cluster).await;
+        assert_eq!(queue_length(&admin).await, 1);
         unlock(&admin, held).await;
-        assert_eq!(places(&admin).await, 0);
+        assert_eq!(queue_length(&admin).await, 0);
     });
 }
 
 #[test]
-fn who_asks_again_keeps_the_place() {
-    simulate_with(TOKEN_TTL, 3, None, |world: World| async move {
-        let (admin, bob) = guard(&world).await;
+fn lock_retry_with_same_lease_keeps_queue_position() {
+    simulate_with(TOKEN_TTL, 3, None, |cluster: TestCluster| async move {
+        let (admin, bob) = set_up_users(&cluster).await;
         for lease in [7, 8] {
             grant(&admin, lease).await;
         }
         let held = lock(&admin, 7).await.unwrap();
-        let first = waiting(&bob, 8).await;
-        let behind = waiting(&admin, 0).await;
+        let first = spawn_waiter(&bob, 8).await;
+        let later_waiter = spawn_waiter(&admin, 0).await;
         // Isolate the waiter's member, so that it cannot delete the key before the client retries on another member.
-        world.isolate(1);
+        cluster.isolate(1);
         first.abort();
         // The remaining members may need to elect a leader.
         sleep(5 * SECOND).await;
-        let elsewhere = world.client(2);
+        let elsewhere = cluster.client(2);
         let token = elsewhere.login("bob", "bobpw").await.unwrap();
-        let second = waiting(&elsewhere.with("token", &token), 8).await;
-        world.heal(1);
+        let second = spawn_waiter(&elsewhere.with("token", &token), 8).await;
+        cluster.heal(1);
         sleep(20 * SECOND).await;
-        unlock(&root(&world).await, held).await;
+        unlock(&log_in_root(&cluster).await, held).await;
         second.await.unwrap().unwrap();
         sleep(SECOND).await;
-        assert!(!behind.is_finished());
-        assert_eq!(places(&root(&world).await).await, 2);
+        assert!(!later_waiter.is_finished());
+        assert_eq!(queue_length(&log_in_root(&cluster).await).await, 2);
     });
 }
 
 #[test]
-fn who_may_not_wait_any_more_is_told_so() {
-    simulate_with(TOKEN_TTL, 4, None, |world: World| async move {
-        let (admin, client) = guard(&world).await;
+fn lock_waiter_fails_when_its_lease_or_permission_is_revoked() {
+    simulate_with(TOKEN_TTL, 4, None, |cluster: TestCluster| async move {
+        let (admin, client) = set_up_users(&cluster).await;
         for lease in [7, 8] {
             grant(&admin, lease).await;
         }
         lock(&admin, 7).await.unwrap();
-        let told = async |waits: JoinHandle<_>| {
-            let answer = timeout(SECOND, waits).await.unwrap().unwrap();
-            refusal(&answer).map(|(code, text)| (code, text.to_owned()))
+        let wait_for_error = async |waiter: JoinHandle<_>| {
+            let response = timeout(SECOND, waiter).await.unwrap().unwrap();
+            error_code_and_text(&response).map(|(code, text)| (code, text.to_owned()))
         };
         let denied = Some((7, "etcdserver: permission denied".to_owned()));
 
-        let waits = waiting(&client, 8).await;
-        let end = admin.signed(pb::LeaseRevokeRequest { id: 8 });
+        let waiter = spawn_waiter(&client, 8).await;
+        let revoke = admin.build_request(pb::LeaseRevokeRequest { id: 8 });
         LeaseClient::new(admin.channel.clone())
-            .lease_revoke(end)
+            .lease_revoke(revoke)
             .await
             .unwrap();
         let expired = Some((2, "mutex: session is expired".to_owned()));
-        assert_eq!(told(waits).await, expired);
+        assert_eq!(wait_for_error(waiter).await, expired);
 
         // Read permission alone is not enough to keep waiting.
-        let waits = waiting(&client, 0).await;
-        let less = pb::AuthRoleGrantPermissionRequest {
+        let waiter = spawn_waiter(&client, 0).await;
+        let read_only = pb::AuthRoleGrantPermissionRequest {
             name: "locker".to_owned(),
             perm: Some(Permission {
                 perm_type: permission::Type::Read.into(),
@@ -208,20 +210,22 @@ fn who_may_not_wait_any_more_is_told_so() {
             }),
         };
         let mut auth = admin.auth();
-        auth.role_grant_permission(admin.signed(less))
+        auth.role_grant_permission(admin.build_request(read_only))
             .await
             .unwrap();
-        assert_eq!(told(waits).await, denied);
+        assert_eq!(wait_for_error(waiter).await, denied);
 
         let (user, role) = ("bob".to_owned(), "root".to_owned());
-        let give = pb::AuthUserGrantRoleRequest { user, role };
-        auth.user_grant_role(admin.signed(give)).await.unwrap();
-        let waits = waiting(&bob(&world).await, 0).await;
+        let grant_role = pb::AuthUserGrantRoleRequest { user, role };
+        auth.user_grant_role(admin.build_request(grant_role))
+            .await
+            .unwrap();
+        let waiter = spawn_waiter(&log_in_bob(&cluster).await, 0).await;
         let name = "bob".to_owned();
         let delete = pb::AuthUserDeleteRequest { name };
-        auth.user_delete(admin.signed(delete)).await.unwrap();
-        assert_eq!(told(waits).await, denied);
+        auth.user_delete(admin.build_request(delete)).await.unwrap();
+        assert_eq!(wait_for_error(waiter).await, denied);
         sleep(SECOND).await;
-        assert_eq!(places(&admin).await, 1);
+        assert_eq!(queue_length(&admin).await, 1);
     });
 }

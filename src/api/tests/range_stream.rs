@@ -1,23 +1,25 @@
 //! Tests of the `RangeStream` RPC.
 
-use super::world::{Client, refusal, simulate};
+use super::test_cluster::{TestClient, error_code_and_text, simulate};
 use crate::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::range_request::{SortOrder, SortTarget};
 use tonic::{Status, Streaming};
 
 async fn open(
-    client: &Client,
+    client: &TestClient,
     message: &pb::RangeRequest,
 ) -> Result<Streaming<pb::RangeStreamResponse>, Status> {
     let mut kv = KvClient::new(client.channel.clone());
-    let answer = kv.range_stream(client.signed(message.clone())).await?;
-    Ok(answer.into_inner())
+    let response = kv
+        .range_stream(client.build_request(message.clone()))
+        .await?;
+    Ok(response.into_inner())
 }
 
 /// Returns the next chunk, or `None` at the end of the stream.
-async fn part(parts: &mut Streaming<pb::RangeStreamResponse>) -> Option<pb::RangeResponse> {
-    let part = parts.message().await.unwrap()?;
+async fn next_chunk(chunks: &mut Streaming<pb::RangeStreamResponse>) -> Option<pb::RangeResponse> {
+    let part = chunks.message().await.unwrap()?;
     Some(part.range_response.unwrap())
 }
 
@@ -30,9 +32,9 @@ fn everything() -> pb::RangeRequest {
 }
 
 #[test]
-fn the_parts_are_one_answer_whatever_is_written_meanwhile() {
-    simulate(1, None, |world| async move {
-        let root = world.guard().await;
+fn range_stream_chunks_equal_range_despite_concurrent_writes() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
         let value = "v".repeat(100_000);
         for key in 0..32 {
             root.set(&format!("k{key:02}"), &value).await.unwrap();
@@ -49,17 +51,18 @@ fn the_parts_are_one_answer_whatever_is_written_meanwhile() {
             key: "n".into(),
             ..Default::default()
         };
-        for (message, expected_parts) in [(everything(), 3), (limited, 3), (names, 1), (nothing, 1)]
+        for (message, expected_chunks) in
+            [(everything(), 3), (limited, 3), (names, 1), (nothing, 1)]
         {
             let mut kv = KvClient::new(root.channel.clone());
-            let whole = kv.range(root.signed(message.clone())).await.unwrap();
-            let mut parts = open(&root, &message).await.unwrap();
-            let mut all = part(&mut parts).await.unwrap();
+            let whole = kv.range(root.build_request(message.clone())).await.unwrap();
+            let mut chunks = open(&root, &message).await.unwrap();
+            let mut all = next_chunk(&mut chunks).await.unwrap();
             // These writes must not appear in the stream.
             root.set("k00", &value).await.unwrap();
             root.set("k31", "late").await.unwrap();
             let mut count = 1;
-            while let Some(next) = part(&mut parts).await {
+            while let Some(next) = next_chunk(&mut chunks).await {
                 assert_eq!(all.header, None, "only the last part has one");
                 all.kvs.extend(next.kvs);
                 all = pb::RangeResponse {
@@ -68,7 +71,7 @@ fn the_parts_are_one_answer_whatever_is_written_meanwhile() {
                 };
                 count += 1;
             }
-            assert_eq!(count, expected_parts);
+            assert_eq!(count, expected_chunks);
             assert!(all == whole.into_inner(), "the parts are another answer");
             root.set("k31", &value).await.unwrap();
         }
@@ -76,12 +79,12 @@ fn the_parts_are_one_answer_whatever_is_written_meanwhile() {
 }
 
 #[test]
-fn an_answer_in_parts_needs_the_same_right_and_no_order() {
-    simulate(1, None, |world| async move {
-        let root = world.guard().await;
-        let nobody = open(&world.client(1), &everything()).await;
-        let refused = Some((3, "etcdserver: user name is empty"));
-        assert_eq!(refusal(&nobody), refused);
+fn range_stream_rejects_anonymous_sorted_and_filtered_requests() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        let anonymous = open(&cluster.client(1), &everything()).await;
+        let expected_error = Some((3, "etcdserver: user name is empty"));
+        assert_eq!(error_code_and_text(&anonymous), expected_error);
         let by = |order: SortOrder, target: SortTarget| pb::RangeRequest {
             sort_order: order.into(),
             sort_target: target.into(),
@@ -106,7 +109,7 @@ fn an_answer_in_parts_needs_the_same_right_and_no_order() {
             ),
         ];
         for (message, expected) in rows {
-            assert_eq!(refusal(&open(&root, &message).await), expected);
+            assert_eq!(error_code_and_text(&open(&root, &message).await), expected);
         }
     });
 }

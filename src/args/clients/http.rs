@@ -1,7 +1,7 @@
 //! Flags for the plain HTTP (non-gRPC) endpoints.
 
 use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, addresses, joined};
+use crate::args::url::{HttpUrl, joined, socket_addresses};
 use clap::ValueEnum;
 use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
 
@@ -83,33 +83,35 @@ impl HttpArgs {
     /// # Errors
     /// Returns an error if a URL is not a valid listen address, or uses `https://` without such a certificate.
     pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
-        let places = |flag, urls: &[HttpUrl]| {
+        let listen_addresses = |flag, urls: &[HttpUrl]| {
             if !secured && urls.iter().any(|url| url.secure) {
                 let reason = "https:// needs it in --listen-client-urls as well";
                 return Err(ArgsError::new(flag, joined(urls), reason));
             }
-            let place = |(address, url): (_, &HttpUrl)| HttpAddress {
+            let to_address = |(address, url): (_, &HttpUrl)| HttpAddress {
                 address,
                 secure: url.secure,
             };
-            Ok(addresses(flag, urls)?
+            Ok(socket_addresses(flag, urls)?
                 .into_iter()
                 .zip(urls)
-                .map(place)
+                .map(to_address)
                 .collect())
         };
         let mut rules = HttpRules::default();
-        rules.listen_client = places("listen-client-http-urls", &self.listen_client_http_urls)?;
-        rules.listen_metrics = places("listen-metrics-urls", &self.listen_metrics_urls)?;
+        rules.listen_client =
+            listen_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;
+        rules.listen_metrics = listen_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
         rules.gateway = self.enable_grpc_gateway;
         rules.v2 = self.enable_v2.then_some(match self.v2_auth {
             V2AuthArg::Apply => V2Auth::Apply,
             V2AuthArg::Receiver => V2Auth::Receiver,
         });
         // As in etcd, an empty list allows everything.
-        let given = |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
-        rules.origins = given(&self.cors);
-        rules.hosts = given(&self.host_whitelist);
+        let non_empty =
+            |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
+        rules.origins = non_empty(&self.cors);
+        rules.hosts = non_empty(&self.host_whitelist);
         Ok(rules)
     }
 }

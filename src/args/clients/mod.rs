@@ -1,7 +1,7 @@
 //! Flags for client connections.
 
 pub(super) mod http;
-pub(super) mod observation;
+pub(super) mod monitoring;
 
 use super::duration::duration;
 use gatehouse::config::{CLIENT_RULES, ClientRules};

@@ -2,7 +2,7 @@
 
 use crate::args::cluster::ClusterArgs;
 use crate::args::error::ArgsError;
-use crate::args::url::one_scheme;
+use crate::args::url::require_same_scheme;
 use clap::{Subcommand, ValueEnum};
 use gatehouse::node::NewMember;
 use std::path::PathBuf;
@@ -53,7 +53,7 @@ pub(crate) struct RestoreArgs {
 }
 
 /// Validated settings of `gatehouse restore`.
-pub(crate) struct Restore {
+pub(crate) struct RestoreSettings {
     /// Path of the backup file to restore.
     pub(crate) file: PathBuf,
     /// Path of the data directory to create.
@@ -67,13 +67,13 @@ impl RestoreArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self) -> Result<Restore, ArgsError> {
+    pub(crate) fn settings(self) -> Result<RestoreSettings, ArgsError> {
         self.cluster.name()?;
         let members = self.cluster.members()?;
         let peers: Vec<_> = self.cluster.peer_urls().cloned().collect();
-        let secured = one_scheme("initial-advertise-peer-urls", &peers)?;
+        let secured = require_same_scheme("initial-advertise-peer-urls", &peers)?;
         let (cluster_id, member_id) = self.cluster.ids(&members);
-        Ok(Restore {
+        Ok(RestoreSettings {
             file: self.file,
             data_dir: self.cluster.data_dir(),
             member: NewMember {

@@ -1,14 +1,14 @@
 //! Flags of `gatehouse mirror`.
 
 use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, joined, one_scheme};
+use crate::args::url::{HttpUrl, joined, require_same_scheme};
 use std::convert::Infallible;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 /// Prefix of the default key in which a mirror stores its position. `--position` overrides that key.
-pub(crate) const POSITION: &str = "gatehouse-mirror/";
+pub(crate) const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
 
 /// Arguments of `gatehouse mirror`.
 #[derive(clap::Args, Debug)]
@@ -34,7 +34,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    user: Option<Login>,
+    user: Option<MirrorLogin>,
     /// User for the source cluster, if it differs from the common one.
     #[arg(
         long,
@@ -42,7 +42,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    from_user: Option<Login>,
+    from_user: Option<MirrorLogin>,
     /// User for the destination cluster, if it differs from the common one.
     #[arg(
         long,
@@ -50,7 +50,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    to_user: Option<Login>,
+    to_user: Option<MirrorLogin>,
     /// CA certificates that verify the members of --from.
     #[arg(long, value_name = "FILE")]
     from_cacert: Option<PathBuf>,
@@ -83,14 +83,14 @@ pub(crate) struct MirrorArgs {
 
 /// User name and password with which the mirror logs in to a cluster.
 #[derive(Clone)]
-pub(crate) struct Login {
+pub(crate) struct MirrorLogin {
     /// The user name.
     pub(crate) name: String,
     /// The password. It is omitted from `Debug` output.
     pub(crate) password: Option<String>,
 }
 
-impl fmt::Debug for Login {
+impl fmt::Debug for MirrorLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
             .field("name", &self.name)
@@ -98,16 +98,16 @@ impl fmt::Debug for Login {
     }
 }
 
-impl FromStr for Login {
+impl FromStr for MirrorLogin {
     /// Parsing never fails, because clap's error message would print the password.
     type Err = Infallible;
 
-    fn from_str(text: &str) -> Result<Login, Infallible> {
+    fn from_str(text: &str) -> Result<MirrorLogin, Infallible> {
         let (name, password) = match text.split_once(':') {
             Some((name, password)) => (name, Some(password.to_owned())),
             None => (text, None),
         };
-        Ok(Login {
+        Ok(MirrorLogin {
             name: name.to_owned(),
             password,
         })
@@ -116,35 +116,35 @@ impl FromStr for Login {
 
 /// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
-pub(crate) struct Reached {
+pub(crate) struct ClusterConnection {
     /// URL (`http://host:port`) and address (`host:port`) of each member.
     pub(crate) members: Vec<(String, String)>,
     /// Credentials to log in with, if any.
-    pub(crate) login: Option<Login>,
+    pub(crate) login: Option<MirrorLogin>,
     /// TLS files, if the URLs use `https://`.
-    pub(crate) trust: Option<Trust>,
+    pub(crate) tls: Option<ClientTlsFiles>,
 }
 
 /// Certificate files for a TLS client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Trust {
+pub(crate) struct ClientTlsFiles {
     /// CA certificates that verify the servers.
     pub(crate) authority: PathBuf,
     /// Client certificate and its private key, if any.
-    pub(crate) own: Option<(PathBuf, PathBuf)>,
+    pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
 /// Validated settings of `gatehouse mirror`.
 #[derive(Debug)]
-pub(crate) struct Mirror {
+pub(crate) struct MirrorSettings {
     /// The source cluster.
-    pub(crate) from: Reached,
+    pub(crate) from: ClusterConnection,
     /// The destination cluster.
-    pub(crate) to: Reached,
+    pub(crate) to: ClusterConnection,
     /// Prefix of the keys to copy.
     pub(crate) prefix: String,
     /// Key in the destination that stores the mirror's position.
-    pub(crate) position: String,
+    pub(crate) position_key: String,
     /// Whether existing keys in the destination may be overwritten and deleted.
     pub(crate) overwrite: bool,
     /// Maximum number of operations in one transaction.
@@ -156,9 +156,9 @@ impl MirrorArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self) -> Result<Mirror, ArgsError> {
+    pub(crate) fn settings(self) -> Result<MirrorSettings, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
-        let login = |flag, own: Option<Login>| {
+        let login = |flag, own: Option<MirrorLogin>| {
             let flag = if own.is_some() { flag } else { "user" };
             let login = own.or_else(|| self.user.clone());
             // An empty environment variable counts as unset.
@@ -171,25 +171,25 @@ impl MirrorArgs {
                 login => Ok(login),
             }
         };
-        Ok(Mirror {
-            from: reached(
+        Ok(MirrorSettings {
+            from: cluster_connection(
                 ("from", &self.from),
                 login("from-user", self.from_user)?,
                 ("from-cacert", self.from_cacert),
                 own(self.from_cert, self.from_key),
             )?,
-            to: reached(
+            to: cluster_connection(
                 ("to", &self.to),
                 login("to-user", self.to_user)?,
                 ("to-cacert", self.to_cacert),
                 own(self.to_cert, self.to_key),
             )?,
-            position: match self.position {
+            position_key: match self.position {
                 Some(key) if key.is_empty() => {
                     return Err(ArgsError::new("position", key, "a key has a name"));
                 }
                 Some(key) => key,
-                None => format!("{POSITION}{}", self.prefix),
+                None => format!("{POSITION_KEY_PREFIX}{}", self.prefix),
             },
             prefix: self.prefix,
             overwrite: self.overwrite,
@@ -199,28 +199,31 @@ impl MirrorArgs {
 }
 
 /// Validates the URLs and TLS flags of one cluster and builds its connection settings.
-fn reached(
+fn cluster_connection(
     (flag, urls): (&'static str, &[HttpUrl]),
-    login: Option<Login>,
+    login: Option<MirrorLogin>,
     (authority_flag, authority): (&'static str, Option<PathBuf>),
-    own: Option<(PathBuf, PathBuf)>,
-) -> Result<Reached, ArgsError> {
-    let trust = match (one_scheme(flag, urls)?, authority) {
-        (true, Some(authority)) => Some(Trust { authority, own }),
+    client_certificate: Option<(PathBuf, PathBuf)>,
+) -> Result<ClusterConnection, ArgsError> {
+    let tls = match (require_same_scheme(flag, urls)?, authority) {
+        (true, Some(authority)) => Some(ClientTlsFiles {
+            authority,
+            client_certificate,
+        }),
         (true, None) => {
             let reason = "is needed for https://";
             return Err(ArgsError::new(authority_flag, "", reason));
         }
-        (false, None) if own.is_none() => None,
+        (false, None) if client_certificate.is_none() => None,
         (false, _) => {
             let reason = "certificates are for https://";
             return Err(ArgsError::new(flag, joined(urls), reason));
         }
     };
     let members = urls.iter().map(|url| (url.to_string(), url.address()));
-    Ok(Reached {
+    Ok(ClusterConnection {
         members: members.collect(),
         login,
-        trust,
+        tls,
     })
 }

@@ -9,7 +9,7 @@ use mirror::MirrorArgs;
 
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum ProgramCommand {
     /// Makes the data directory of a member from a backup or an etcd snapshot. All members of the new cluster need the same file.
     Restore(RestoreArgs),
     /// Checks backups, and makes them from stopped members.

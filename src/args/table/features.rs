@@ -1,30 +1,33 @@
 //! Flags and `--feature-gates` names that switch features on or off.
 
-use super::flag::{ALL, Flag, OURS, SINCE_5, SINCE_6, UNTIL_5, idle, renamed, works};
-use super::value::Value::{Switch, Text, Time};
+use super::flag::{
+    ALL, Flag, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_5, ignored, renamed, supported,
+};
+use super::value::FlagType::{Bool, Duration, Text};
 
-const LEASES: &str = "every member always knows the remaining time of leases";
-const HASHES: &str = "members compare all their data, as often as --corrupt-check-time says";
+const LEASE_CHECKPOINT_REASON: &str = "every member always knows the remaining time of leases";
+const HASH_CHECK_REASON: &str =
+    "members compare all their data, as often as --corrupt-check-time says";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[Flag] = &[
-    works("feature-gates", SINCE_6, Text),
-    works("initial-corrupt-check", OURS, Switch),
+    supported("feature-gates", SINCE_6, Text),
+    supported("initial-corrupt-check", GATEHOUSE_ONLY, Bool),
     renamed("experimental-initial-corrupt-check", ALL, "initial-corrupt-check"),
-    works("corrupt-check-time", SINCE_6, Time),
+    supported("corrupt-check-time", SINCE_6, Duration),
     renamed("experimental-corrupt-check-time", ALL, "corrupt-check-time"),
-    idle("experimental-compact-hash-check-enabled", SINCE_5, Switch, &["true", "false"], HASHES),
-    idle("compact-hash-check-time", SINCE_6, Time, &["1m"], HASHES),
+    ignored("experimental-compact-hash-check-enabled", SINCE_5, Bool, &["true", "false"], HASH_CHECK_REASON),
+    ignored("compact-hash-check-time", SINCE_6, Duration, &["1m"], HASH_CHECK_REASON),
     renamed("experimental-compact-hash-check-time", SINCE_5, "compact-hash-check-time"),
-    idle("experimental-enable-lease-checkpoint", ALL, Switch, &["true"], LEASES),
-    idle("experimental-enable-lease-checkpoint-persist", ALL, Switch, &["true"], LEASES),
-    works("experimental-stop-grpc-service-on-defrag", SINCE_5, Switch),
-    idle("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Switch, &["true", "false"], "transactions read from one view of the store"),
-    idle("downgrade-check-time", SINCE_6, Time, &["5s"], "downgrades are not supported; --emulated-version keeps a rollback possible"),
+    ignored("experimental-enable-lease-checkpoint", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
+    ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
+    supported("experimental-stop-grpc-service-on-defrag", SINCE_5, Bool),
+    ignored("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Bool, &["true", "false"], "transactions read from one view of the store"),
+    ignored("downgrade-check-time", SINCE_6, Duration, &["5s"], "downgrades are not supported; --emulated-version keeps a rollback possible"),
     renamed("experimental-downgrade-check-time", SINCE_5, "downgrade-check-time"),
-    works("enable-v2", UNTIL_5, Switch),
-    works("v2-auth", OURS, Text),
-    works("emulated-version", OURS, Text),
+    supported("enable-v2", UNTIL_5, Bool),
+    supported("v2-auth", GATEHOUSE_ONLY, Text),
+    supported("emulated-version", GATEHOUSE_ONLY, Text),
 ];
 
 /// The feature names that `--feature-gates` accepts.
@@ -36,7 +39,7 @@ pub(super) const GATES: &[Flag] = &[
     renamed("LeaseCheckpointPersist", SINCE_6, "experimental-enable-lease-checkpoint-persist"),
     renamed("StopGRPCServiceOnDefrag", SINCE_6, "experimental-stop-grpc-service-on-defrag"),
     renamed("TxnModeWriteWithSharedBuffer", SINCE_6, "experimental-txn-mode-write-with-shared-buffer"),
-    idle("SetMemberLocalAddr", SINCE_6, Switch, &["false"], "the system chooses the address that a member calls from"),
-    idle("AllAlpha", SINCE_6, Switch, &["false"], "features are switched on by their names"),
-    idle("AllBeta", SINCE_6, Switch, &["true", "false"], "features are switched on by their names"),
+    ignored("SetMemberLocalAddr", SINCE_6, Bool, &["false"], "the system chooses the address that a member calls from"),
+    ignored("AllAlpha", SINCE_6, Bool, &["false"], "features are switched on by their names"),
+    ignored("AllBeta", SINCE_6, Bool, &["true", "false"], "features are switched on by their names"),
 ];

@@ -1,6 +1,6 @@
 //! The definition of a flag: the etcd releases that have it, its value type, and how Gatehouse handles it.
 
-use super::value::Value;
+use super::value::FlagType;
 use std::fmt;
 
 /// Definition of one flag in the flag table.
@@ -8,113 +8,119 @@ use std::fmt;
 pub(crate) struct Flag {
     /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
-    pub(super) releases: Releases,
+    pub(super) releases: EtcdReleases,
     /// Type of value that the flag accepts.
-    pub(crate) value: Value,
-    pub(crate) here: Here,
+    pub(crate) value: FlagType,
+    pub(crate) support: FlagSupport,
 }
 
 /// First and last minor release of etcd 3 that has a flag, considering only releases 3.4 to 3.6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Releases(pub(super) u8, pub(super) u8);
+pub(super) struct EtcdReleases(pub(super) u8, pub(super) u8);
 
-pub(super) const ALL: Releases = Releases(4, 6);
-pub(super) const SINCE_5: Releases = Releases(5, 6);
-pub(super) const SINCE_6: Releases = Releases(6, 6);
-pub(super) const UNTIL_5: Releases = Releases(4, 5);
-pub(super) const UNTIL_4: Releases = Releases(4, 4);
-pub(super) const BEFORE_4: Releases = Releases(0, 3);
+pub(super) const ALL: EtcdReleases = EtcdReleases(4, 6);
+pub(super) const SINCE_5: EtcdReleases = EtcdReleases(5, 6);
+pub(super) const SINCE_6: EtcdReleases = EtcdReleases(6, 6);
+pub(super) const UNTIL_5: EtcdReleases = EtcdReleases(4, 5);
+pub(super) const UNTIL_4: EtcdReleases = EtcdReleases(4, 4);
+pub(super) const BEFORE_4: EtcdReleases = EtcdReleases(0, 3);
 /// Marks a flag that only Gatehouse has.
-pub(super) const OURS: Releases = Releases(0, 0);
+pub(super) const GATEHOUSE_ONLY: EtcdReleases = EtcdReleases(0, 0);
 
 /// Level of support that Gatehouse has for one of etcd's flags.
 #[derive(Debug)]
-pub(crate) enum Here {
+pub(crate) enum FlagSupport {
     /// The flag works as it does in etcd.
-    Works,
+    Supported,
     /// The flag is an alias of the named flag.
-    As(&'static str),
-    /// The flag is accepted and ignored. The values in `same` match the server's actual behaviour. For any other value,
-    /// `why` is logged as a warning.
-    Idle {
-        same: &'static [&'static str],
-        why: &'static str,
+    AliasOf(&'static str),
+    /// The flag is accepted and ignored. The values in `neutral_values` match the server's actual behaviour. For any other value,
+    /// `reason` is logged as a warning.
+    Ignored {
+        neutral_values: &'static [&'static str],
+        reason: &'static str,
     },
-    /// The flag is rejected, because ignoring it would be harmful. The values in `same` are harmless and accepted.
+    /// The flag is rejected, because ignoring it would be harmful. The values in `neutral_values` are harmless and accepted.
     /// `instead` says what to use.
-    Refused {
-        same: &'static [&'static str],
+    Rejected {
+        neutral_values: &'static [&'static str],
         instead: &'static str,
     },
 }
 
-pub(super) const fn works(name: &'static str, releases: Releases, value: Value) -> Flag {
-    let here = Here::Works;
+pub(super) const fn supported(name: &'static str, releases: EtcdReleases, value: FlagType) -> Flag {
+    let support = FlagSupport::Supported;
     Flag {
         name,
         releases,
         value,
-        here,
+        support,
     }
 }
 
-pub(super) const fn renamed(name: &'static str, releases: Releases, to: &'static str) -> Flag {
+pub(super) const fn renamed(name: &'static str, releases: EtcdReleases, to: &'static str) -> Flag {
     Flag {
         name,
         releases,
-        value: Value::Text,
-        here: Here::As(to),
+        value: FlagType::Text,
+        support: FlagSupport::AliasOf(to),
     }
 }
 
-pub(super) const fn idle(
+pub(super) const fn ignored(
     name: &'static str,
-    releases: Releases,
-    value: Value,
-    same: &'static [&'static str],
-    why: &'static str,
+    releases: EtcdReleases,
+    value: FlagType,
+    neutral_values: &'static [&'static str],
+    reason: &'static str,
 ) -> Flag {
     Flag {
         name,
         releases,
         value,
-        here: Here::Idle { same, why },
+        support: FlagSupport::Ignored {
+            neutral_values,
+            reason,
+        },
     }
 }
 
-pub(super) const fn refused(
+pub(super) const fn rejected(
     name: &'static str,
-    releases: Releases,
-    value: Value,
-    same: &'static [&'static str],
+    releases: EtcdReleases,
+    value: FlagType,
+    neutral_values: &'static [&'static str],
     instead: &'static str,
 ) -> Flag {
     Flag {
         name,
         releases,
         value,
-        here: Here::Refused { same, instead },
+        support: FlagSupport::Rejected {
+            neutral_values,
+            instead,
+        },
     }
 }
 
-impl fmt::Display for Here {
+impl fmt::Display for FlagSupport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Here::Works => f.write_str("works"),
-            Here::As(newer) => write!(f, "the same as --{newer}"),
-            Here::Idle { why, .. } => write!(f, "no effect: {why}"),
-            Here::Refused { instead, .. } => write!(f, "refused: {instead}"),
+            FlagSupport::Supported => f.write_str("works"),
+            FlagSupport::AliasOf(newer) => write!(f, "the same as --{newer}"),
+            FlagSupport::Ignored { reason, .. } => write!(f, "no effect: {reason}"),
+            FlagSupport::Rejected { instead, .. } => write!(f, "refused: {instead}"),
         }
     }
 }
 
-impl fmt::Display for Releases {
+impl fmt::Display for EtcdReleases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            &OURS => f.write_str("none"),
+            &GATEHOUSE_ONLY => f.write_str("none"),
             &ALL => f.write_str("all"),
-            Releases(first, 6) => write!(f, "since 3.{first}"),
-            Releases(_, last) => write!(f, "until 3.{last}"),
+            EtcdReleases(first, 6) => write!(f, "since 3.{first}"),
+            EtcdReleases(_, last) => write!(f, "until 3.{last}"),
         }
     }
 }

@@ -1,45 +1,45 @@
 //! Flags for a member's identity, its listen addresses and cluster bootstrap.
 
-use super::flag::{ALL, Flag, SINCE_5, SINCE_6, idle, refused, works};
-use super::value::Value::{Count, List, Switch, Text, Time, Urls};
+use super::flag::{ALL, Flag, SINCE_5, SINCE_6, ignored, rejected, supported};
+use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
 
-const LISTED: &str = "name the members with --initial-cluster";
-const ALONE: &str = "discovery is not supported; --initial-cluster names the members";
+const DISCOVERY_ALTERNATIVE: &str = "name the members with --initial-cluster";
+const DISCOVERY_REASON: &str = "discovery is not supported; --initial-cluster names the members";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[Flag] = &[
-    works("name", ALL, Text),
-    works("data-dir", ALL, Text),
-    idle("wal-dir", ALL, Text, &[""], "the journal is always in --data-dir, next to the store"),
-    works("config-file", ALL, Text),
-    works("version", ALL, Switch),
-    works("listen-client-urls", ALL, Urls),
-    works("advertise-client-urls", ALL, Urls),
-    works("listen-peer-urls", ALL, Urls),
-    works("initial-advertise-peer-urls", ALL, Urls),
-    works("listen-client-http-urls", SINCE_5, Urls),
-    works("initial-cluster", ALL, Urls),
-    works("initial-cluster-state", ALL, Text),
-    works("initial-cluster-token", ALL, Text),
-    idle("strict-reconfig-check", ALL, Switch, &["true"], "a change that could cost the cluster its majority is always refused"),
-    refused("force-new-cluster", ALL, Switch, &["false"], "make a backup with `gatehouse snapshot save FILE --data-dir DIR`, and a new cluster from it with `gatehouse restore FILE`"),
-    idle("max-learners", SINCE_6, Count, &["1"], "it is always 1, because all members must use the same value"),
-    refused("discovery", ALL, Text, &[""], LISTED),
-    refused("discovery-srv", ALL, Text, &[""], LISTED),
-    refused("discovery-endpoints", SINCE_6, List, &[""], LISTED),
-    refused("discovery-token", SINCE_6, Text, &[""], LISTED),
-    idle("discovery-srv-name", ALL, Text, &[""], ALONE),
-    idle("discovery-fallback", ALL, Text, &["exit", "proxy"], ALONE),
-    idle("discovery-proxy", ALL, Text, &[""], ALONE),
-    idle("discovery-dial-timeout", SINCE_6, Time, &["2s"], ALONE),
-    idle("discovery-request-timeout", SINCE_6, Time, &["5s"], ALONE),
-    idle("discovery-keepalive-time", SINCE_6, Time, &["2s"], ALONE),
-    idle("discovery-keepalive-timeout", SINCE_6, Time, &["6s"], ALONE),
-    idle("discovery-insecure-transport", SINCE_6, Switch, &["true"], ALONE),
-    idle("discovery-insecure-skip-tls-verify", SINCE_6, Switch, &["false"], ALONE),
-    idle("discovery-cert", SINCE_6, Text, &[""], ALONE),
-    idle("discovery-key", SINCE_6, Text, &[""], ALONE),
-    idle("discovery-cacert", SINCE_6, Text, &[""], ALONE),
-    idle("discovery-user", SINCE_6, Text, &[""], ALONE),
-    idle("discovery-password", SINCE_6, Text, &[""], ALONE),
+    supported("name", ALL, Text),
+    supported("data-dir", ALL, Text),
+    ignored("wal-dir", ALL, Text, &[""], "the journal is always in --data-dir, next to the store"),
+    supported("config-file", ALL, Text),
+    supported("version", ALL, Bool),
+    supported("listen-client-urls", ALL, Urls),
+    supported("advertise-client-urls", ALL, Urls),
+    supported("listen-peer-urls", ALL, Urls),
+    supported("initial-advertise-peer-urls", ALL, Urls),
+    supported("listen-client-http-urls", SINCE_5, Urls),
+    supported("initial-cluster", ALL, Urls),
+    supported("initial-cluster-state", ALL, Text),
+    supported("initial-cluster-token", ALL, Text),
+    ignored("strict-reconfig-check", ALL, Bool, &["true"], "a change that could cost the cluster its majority is always refused"),
+    rejected("force-new-cluster", ALL, Bool, &["false"], "make a backup with `gatehouse snapshot save FILE --data-dir DIR`, and a new cluster from it with `gatehouse restore FILE`"),
+    ignored("max-learners", SINCE_6, Count, &["1"], "it is always 1, because all members must use the same value"),
+    rejected("discovery", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
+    rejected("discovery-srv", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
+    rejected("discovery-endpoints", SINCE_6, List, &[""], DISCOVERY_ALTERNATIVE),
+    rejected("discovery-token", SINCE_6, Text, &[""], DISCOVERY_ALTERNATIVE),
+    ignored("discovery-srv-name", ALL, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-fallback", ALL, Text, &["exit", "proxy"], DISCOVERY_REASON),
+    ignored("discovery-proxy", ALL, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-dial-timeout", SINCE_6, Duration, &["2s"], DISCOVERY_REASON),
+    ignored("discovery-request-timeout", SINCE_6, Duration, &["5s"], DISCOVERY_REASON),
+    ignored("discovery-keepalive-time", SINCE_6, Duration, &["2s"], DISCOVERY_REASON),
+    ignored("discovery-keepalive-timeout", SINCE_6, Duration, &["6s"], DISCOVERY_REASON),
+    ignored("discovery-insecure-transport", SINCE_6, Bool, &["true"], DISCOVERY_REASON),
+    ignored("discovery-insecure-skip-tls-verify", SINCE_6, Bool, &["false"], DISCOVERY_REASON),
+    ignored("discovery-cert", SINCE_6, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-key", SINCE_6, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-cacert", SINCE_6, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-user", SINCE_6, Text, &[""], DISCOVERY_REASON),
+    ignored("discovery-password", SINCE_6, Text, &[""], DISCOVERY_REASON),
 ];

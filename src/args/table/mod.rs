@@ -5,7 +5,7 @@
 mod features;
 mod flag;
 mod member;
-mod observation;
+mod monitoring;
 mod operation;
 mod retired;
 mod security;
@@ -13,15 +13,15 @@ mod security;
 mod tests;
 mod value;
 
-pub(crate) use flag::{Flag, Here};
-pub(crate) use value::Value;
+pub(crate) use flag::{Flag, FlagSupport};
+pub(crate) use value::FlagType;
 
 /// All flags, grouped under the headings and in the order of `docs/flags.md`.
 const TABLES: [(&str, &[Flag]); 6] = [
     ("Members and their cluster", member::FLAGS),
     ("Running", operation::FLAGS),
     ("Security", security::FLAGS),
-    ("Logs, metrics and traces", observation::FLAGS),
+    ("Logs, metrics and traces", monitoring::FLAGS),
     ("Features", features::FLAGS),
     ("Retired", retired::FLAGS),
 ];
@@ -33,26 +33,26 @@ fn flags() -> impl Iterator<Item = &'static Flag> {
 /// Looks up a flag by name. An alias resolves to the flag's current name.
 pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     let flag = flags().find(|flag| flag.name == name)?;
-    newest(flag)
+    resolve_alias(flag)
 }
 
 /// Looks up the flag that corresponds to a feature name in `--feature-gates`.
-pub(crate) fn gate(name: &str) -> Option<&'static Flag> {
+pub(crate) fn find_feature_gate(name: &str) -> Option<&'static Flag> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;
-    newest(flag)
+    resolve_alias(flag)
 }
 
-fn newest(flag: &'static Flag) -> Option<&'static Flag> {
-    match flag.here {
-        Here::As(newer) => find(newer),
+fn resolve_alias(flag: &'static Flag) -> Option<&'static Flag> {
+    match flag.support {
+        FlagSupport::AliasOf(newer) => find(newer),
         _ => Some(flag),
     }
 }
 
 /// Returns the `--help` section for aliases and unsupported flags, which have no clap argument.
-pub(crate) fn others() -> String {
-    let others = flags().filter(|flag| !matches!(flag.here, Here::Works));
-    let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.here);
+pub(crate) fn other_flags_help() -> String {
+    let others = flags().filter(|flag| !matches!(flag.support, FlagSupport::Supported));
+    let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support);
     let lines: String = others.map(line).collect();
     format!("Other flags, with the releases of etcd, from 3.4 on, that have them:\n{lines}")
 }

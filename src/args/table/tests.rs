@@ -18,35 +18,51 @@ fn arguments() -> Vec<(String, String)> {
 }
 
 #[test]
-fn a_flag_works_if_there_is_an_argument_for_it() {
+fn supported_flags_match_clap_arguments() {
     let arguments: BTreeSet<String> = arguments().into_iter().map(|(name, _)| name).collect();
-    let works = flags().filter(|flag| matches!(flag.here, Here::Works));
+    let works = flags().filter(|flag| matches!(flag.support, FlagSupport::Supported));
     let works: BTreeSet<String> = works.map(|flag| flag.name.to_owned()).collect();
     assert_eq!(works, arguments);
 }
 
 #[test]
-fn each_name_stands_for_one_flag() {
+fn flag_names_are_unique_and_aliases_resolve() {
     let mut names = BTreeSet::new();
     for flag in flags() {
         assert!(names.insert(flag.name), "{} stands there twice", flag.name);
         let found = find(flag.name).expect(flag.name);
-        assert!(!matches!(found.here, Here::As(_)), "{}", flag.name);
+        assert!(
+            !matches!(found.support, FlagSupport::AliasOf(_)),
+            "{}",
+            flag.name
+        );
     }
     for feature in features::GATES {
-        assert!(gate(feature.name).is_some(), "{}", feature.name);
+        assert!(
+            find_feature_gate(feature.name).is_some(),
+            "{}",
+            feature.name
+        );
     }
 }
 
 #[test]
-fn what_changes_nothing_is_a_value_of_the_flag() {
+fn neutral_values_are_valid_for_their_flag() {
     for flag in flags().chain(features::GATES) {
-        let (Here::Idle { same, .. } | Here::Refused { same, .. }) = flag.here else {
+        let (FlagSupport::Ignored {
+            neutral_values: same,
+            ..
+        }
+        | FlagSupport::Rejected {
+            neutral_values: same,
+            ..
+        }) = flag.support
+        else {
             continue;
         };
         for value in same {
             assert!(
-                flag.value.normal(value).is_ok(),
+                flag.value.normalise(value).is_ok(),
                 "{} = '{value}'",
                 flag.name
             );
@@ -59,8 +75,8 @@ fn tables() -> String {
     let arguments = arguments();
     let row = |flag: &Flag| {
         let help = arguments.iter().find(|(name, _)| name == flag.name);
-        let here = match (&flag.here, help) {
-            (Here::Works, Some((_, help))) => format!("works: {help}"),
+        let here = match (&flag.support, help) {
+            (FlagSupport::Supported, Some((_, help))) => format!("works: {help}"),
             (here, _) => here.to_string(),
         };
         let releases = flag.releases;
@@ -78,7 +94,7 @@ fn tables() -> String {
 }
 
 #[test]
-fn the_document_lists_every_flag() {
+fn flags_document_matches_flag_table() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let document = std::fs::read_to_string(project.join("docs/flags.md")).unwrap_or_default();
     let tables = tables();

@@ -4,13 +4,13 @@ use crate::args::duration::duration;
 
 /// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
+pub(crate) enum FlagType {
     /// A boolean. The flag without a value means true.
-    Switch,
+    Bool,
     /// An integer.
     Count,
     /// A duration, such as `1h30m`.
-    Time,
+    Duration,
     /// A comma-separated list of URLs, which must not contain credentials.
     Urls,
     /// A comma-separated list of strings.
@@ -21,31 +21,31 @@ pub(crate) enum Value {
     Any,
 }
 
-impl Value {
+impl FlagType {
     /// Whether the flag may be given without a value. The value of such a flag must follow `=`.
-    pub(crate) fn may_be_left_out(self) -> bool {
-        matches!(self, Value::Switch | Value::Any)
+    pub(crate) fn is_optional(self) -> bool {
+        matches!(self, FlagType::Bool | FlagType::Any)
     }
 
     /// Returns the canonical spelling of a value, so that equal values compare equal.
     ///
     /// # Errors
     /// Returns a description of the expected format if the value is invalid.
-    pub(crate) fn normal(self, text: &str) -> Result<String, String> {
+    pub(crate) fn normalise(self, text: &str) -> Result<String, String> {
         match self {
-            Value::Switch => match text {
+            FlagType::Bool => match text {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
                 _ => Err("must be true or false".to_owned()),
             },
             // etcd also accepts digit separators, as in `2_000`.
-            Value::Count => match text.replace('_', "").parse::<i128>() {
+            FlagType::Count => match text.replace('_', "").parse::<i128>() {
                 Ok(number) => Ok(number.to_string()),
                 Err(_) => Err("must be a whole number".to_owned()),
             },
-            Value::Time => Ok(format!("{}ns", duration(text)?.as_nanos())),
-            Value::Urls => urls(text),
-            Value::List | Value::Text | Value::Any => Ok(text.to_owned()),
+            FlagType::Duration => Ok(format!("{}ns", duration(text)?.as_nanos())),
+            FlagType::Urls => normalise_urls(text),
+            FlagType::List | FlagType::Text | FlagType::Any => Ok(text.to_owned()),
         }
     }
 
@@ -53,13 +53,13 @@ impl Value {
     pub(crate) fn is_one_of(self, text: &str, others: &[&str]) -> bool {
         others
             .iter()
-            .any(|other| *other == text || self.normal(other).is_ok_and(|other| other == text))
+            .any(|other| *other == text || self.normalise(other).is_ok_and(|other| other == text))
     }
 }
 
 /// Normalises a URL list, which may end in a comma. Credentials are rejected here, because later error messages print
 /// the URLs.
-fn urls(text: &str) -> Result<String, String> {
+fn normalise_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
     let urls = urls.join(",");

@@ -6,14 +6,14 @@ mod log_age;
 mod schedule;
 pub(super) mod sweeper;
 
-use super::event::Event;
+use super::event::LoopEvent;
 use super::{Node, NodeError};
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
-use log_age::LogAge;
-use schedule::Schedule;
+use log_age::LogAgeTracker;
+use schedule::CompactionSchedule;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -23,31 +23,31 @@ const SLEEP_MIN: Duration = Duration::from_micros(1);
 
 /// Background task that compacts history automatically according to the retention.
 #[derive(Clone)]
-pub struct Compaction {
+pub struct AutoCompactor {
     node: Node,
     clock: Clock,
 }
 
-impl Compaction {
-    pub(super) fn new(node: Node, clock: Clock) -> Compaction {
-        Compaction { node, clock }
+impl AutoCompactor {
+    pub(super) fn new(node: Node, clock: Clock) -> AutoCompactor {
+        AutoCompactor { node, clock }
     }
 
     /// Samples the revision and compacts for as long as the member runs. Returns immediately if `retention` keeps
     /// everything.
     pub async fn run(self, retention: Retention) {
-        let Some(mut schedule) = Schedule::new(retention, self.clock.mono()) else {
+        let Some(mut schedule) = CompactionSchedule::new(retention, self.clock.mono()) else {
             return;
         };
-        let mut log_age = LogAge::new(retention);
+        let mut log_age = LogAgeTracker::new(retention);
         loop {
-            schedule.remember(self.revision());
+            schedule.record_revision(self.revision());
             let applied = self.node.view().applied_index();
-            if let Some(index) = log_age.look(self.clock.mono(), applied) {
+            if let Some(index) = log_age.sample(self.clock.mono(), applied) {
                 // If the event queue is full, a later request truncates these entries too.
-                let _ = self.node.submit(Event::Outlived(index));
+                let _ = self.node.submit(LoopEvent::TruncateLog(index));
             }
-            self.wait(schedule.pause()).await;
+            self.wait(schedule.sample_interval()).await;
             if self.node.check_leads().is_err() || planted(Bug::AutoCompactionB) {
                 continue;
             }
@@ -57,7 +57,7 @@ impl Compaction {
             match self.compact(revision).await {
                 Ok(()) => schedule.done(self.clock.mono(), revision),
                 Err(reason) => {
-                    let retry = schedule.pause();
+                    let retry = schedule.sample_interval();
                     tracing::warn!(revision, %reason, ?retry, "not compacted; it is tried again");
                 }
             }
@@ -81,7 +81,7 @@ impl Compaction {
         }
     }
 
-    async fn compact(&self, revision: i64) -> Result<(), Unfinished> {
+    async fn compact(&self, revision: i64) -> Result<(), AutoCompactionError> {
         let command = Command {
             request_id: self.node.next_request_id(),
             caller: Caller::INTERNAL,
@@ -92,7 +92,7 @@ impl Compaction {
             Ok(_) => tracing::info!(revision, "compacted"),
             // The history has already been compacted to this revision or beyond.
             Err(ApplyError::Compacted) => {}
-            Err(refusal) => return Err(refusal.into()),
+            Err(error) => return Err(error.into()),
         }
         Ok(())
     }
@@ -103,7 +103,7 @@ impl Node {
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();
-            match self.submit(Event::AwaitCompaction { revision, caller }) {
+            match self.submit(LoopEvent::AwaitCompaction { revision, caller }) {
                 Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
                 // The compaction has already been applied, so retry instead of rejecting the call.
                 Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,
@@ -115,9 +115,9 @@ impl Node {
 
 /// Failure of an automatic compaction. The compaction may still have been applied.
 #[derive(Debug, thiserror::Error)]
-enum Unfinished {
+enum AutoCompactionError {
     #[error(transparent)]
     Node(#[from] NodeError),
     #[error(transparent)]
-    Refused(#[from] ApplyError),
+    Rejected(#[from] ApplyError),
 }

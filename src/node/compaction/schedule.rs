@@ -11,27 +11,27 @@ use std::time::Duration;
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
 /// Number of revision samples per compaction interval.
-const LOOKS: u32 = 10;
+const SAMPLES_PER_INTERVAL: u32 = 10;
 
 /// Interval between compactions with revision-based retention.
-const COUNTING_INTERVAL: Duration = Duration::from_secs(300);
+const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Schedule of automatic compactions. The owner repeatedly records the revision with [`Schedule::remember`], sleeps for
-/// [`Schedule::pause`], and then calls [`Schedule::due`].
+/// Schedule of automatic compactions. The owner repeatedly records the revision with [`CompactionSchedule::record_revision`], sleeps for
+/// [`CompactionSchedule::sample_interval`], and then calls [`CompactionSchedule::due`].
 #[derive(Debug)]
-pub(super) struct Schedule {
-    rule: Rule,
+pub(super) struct CompactionSchedule {
+    mode: ScheduleMode,
     /// Revision of the last compaction; 0 if there was none.
     compacted: i64,
 }
 
 #[derive(Debug)]
-enum Rule {
+enum ScheduleMode {
     /// Keeps every revision that was current within `retention`.
     Time {
         retention: Duration,
         /// Sampled revisions, oldest first, reaching back as far as the retention.
-        seen: VecDeque<i64>,
+        samples: VecDeque<i64>,
         /// Time of the last compaction, or of the schedule's creation.
         since: Duration,
         /// Delay from `since` to the next compaction. Initially the whole retention.
@@ -41,43 +41,43 @@ enum Rule {
     Count(i64),
 }
 
-impl Schedule {
+impl CompactionSchedule {
     /// Creates the schedule of a member that starts at `now`. Returns `None` if `retention` keeps everything.
-    pub(super) fn new(retention: Retention, now: Duration) -> Option<Schedule> {
-        let rule = match retention {
+    pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
+        let mode = match retention {
             Retention::Everything => return None,
-            Retention::Time(retention) => Rule::Time {
+            Retention::Time(retention) => ScheduleMode::Time {
                 retention,
-                seen: VecDeque::new(),
+                samples: VecDeque::new(),
                 since: now,
                 wait: retention,
             },
-            Retention::Revisions(count) => Rule::Count(count),
+            Retention::Revisions(count) => ScheduleMode::Count(count),
         };
-        Some(Schedule { rule, compacted: 0 })
+        Some(CompactionSchedule { mode, compacted: 0 })
     }
 
     /// Returns the time between two samples, which is also the retry delay after a failed compaction.
-    pub(super) fn pause(&self) -> Duration {
-        match &self.rule {
-            Rule::Time { retention, .. } => interval(*retention) / LOOKS,
-            Rule::Count(_) => COUNTING_INTERVAL,
+    pub(super) fn sample_interval(&self) -> Duration {
+        match &self.mode {
+            ScheduleMode::Time { retention, .. } => interval(*retention) / SAMPLES_PER_INTERVAL,
+            ScheduleMode::Count(_) => REVISION_MODE_INTERVAL,
         }
     }
 
     /// Records the newest revision. Call it before each sleep.
-    pub(super) fn remember(&mut self, revision: i64) {
-        let pause = self.pause();
-        if let Rule::Time {
-            retention, seen, ..
-        } = &mut self.rule
+    pub(super) fn record_revision(&mut self, revision: i64) {
+        let pause = self.sample_interval();
+        if let ScheduleMode::Time {
+            retention, samples, ..
+        } = &mut self.mode
         {
-            seen.push_back(revision);
+            samples.push_back(revision);
             // Keep one more sample than there are intervals in the retention, because `due` runs before the next sample
             // is added.
-            let reach = retention.as_nanos() / pause.as_nanos().max(1) + 1;
-            if seen.len() as u128 > reach {
-                seen.pop_front();
+            let samples_max = retention.as_nanos() / pause.as_nanos().max(1) + 1;
+            if samples.len() as u128 > samples_max {
+                samples.pop_front();
             }
         }
     }
@@ -85,21 +85,21 @@ impl Schedule {
     /// Returns the revision to compact to, if a compaction is due. The leader calls this after each sleep, with the
     /// current revision as `newest`.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
-        let revision = match &mut self.rule {
-            Rule::Time {
+        let revision = match &mut self.mode {
+            ScheduleMode::Time {
                 retention,
-                seen,
+                samples,
                 since,
                 wait,
             } => {
-                let oldest = *seen.front()?;
+                let oldest = *samples.front()?;
                 if now < *since + *wait || oldest == self.compacted {
                     return None;
                 }
                 *wait = interval(*retention);
                 oldest
             }
-            Rule::Count(count) => newest.saturating_sub(*count),
+            ScheduleMode::Count(count) => newest.saturating_sub(*count),
         };
         let revision = if planted(Bug::AutoCompactionA) {
             newest
@@ -112,7 +112,7 @@ impl Schedule {
     /// Records that history below `revision` has been compacted, by this member or by any other caller.
     pub(super) fn done(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
-        if let Rule::Time { since, .. } = &mut self.rule {
+        if let ScheduleMode::Time { since, .. } = &mut self.mode {
             *since = now;
         }
     }
@@ -138,13 +138,13 @@ mod tests {
         works: fn(u32) -> bool,
     ) -> Vec<(u32, i64)> {
         let start = Duration::from_secs(17);
-        let mut schedule = Schedule::new(retention, start).unwrap();
+        let mut schedule = CompactionSchedule::new(retention, start).unwrap();
         let mut now = start;
         let mut compacted = Vec::new();
         loop {
             let minute = |now: Duration| u32::try_from((now - start).as_secs() / 60).unwrap();
-            schedule.remember(revision(i64::from(minute(now))));
-            now += schedule.pause();
+            schedule.record_revision(revision(i64::from(minute(now))));
+            now += schedule.sample_interval();
             let at = minute(now);
             if at > minutes {
                 return compacted;
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_retention_goes_each_interval() {
+    fn history_older_than_retention_is_compacted_each_interval() {
         let each_minute = |minute| 100 + minute;
         for (retention, minutes, expected) in [
             // One sample per minute. The sample of minute 0 is compacted at minute 10. At minute 20 the oldest sample
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_compacted_twice() {
+    fn same_revision_is_not_compacted_twice() {
         let still = |minute: i64| 100 + minute.min(3);
         let found = compactions(keep(10), 60, still, |_| true, |_| true);
         assert_eq!(found, [(10, 100), (20, 103)]);
@@ -194,13 +194,13 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_made_up_for_after_a_pause() {
+    fn failed_compaction_is_retried_after_one_sample_interval() {
         let found = compactions(keep(10), 22, |m| 100 + m, |_| true, |at| at > 11);
         assert_eq!(found, [(10, 100), (11, 100), (12, 101), (22, 111)]);
     }
 
     #[test]
-    fn a_new_leader_knows_what_it_saw_before() {
+    fn new_leader_uses_samples_taken_as_follower() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
         // A member that has just started has no sample that is old enough.
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_revisions_are_kept() {
+    fn revision_mode_keeps_the_configured_number_of_revisions() {
         let each_minute = |minute| 1 + 10 * minute;
         let found = compactions(
             Retention::Revisions(60),
@@ -223,7 +223,7 @@ mod tests {
         let found = compactions(Retention::Revisions(60), 60, still, |_| true, |at| at > 15);
         assert_eq!(found, [(10, 41), (15, 61), (20, 61)]);
         assert_eq!(
-            Schedule::new(Retention::Everything, Duration::ZERO).map(drop),
+            CompactionSchedule::new(Retention::Everything, Duration::ZERO).map(drop),
             None
         );
     }

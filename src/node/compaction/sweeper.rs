@@ -5,7 +5,7 @@
 //! from the store in revision order, which touches few pages and never removes a tombstone before the versions that it
 //! hides.
 
-use crate::state::{KvRevision, State, Sweep, Write};
+use crate::state::{CompactionSweep, KvRevision, State, Write};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
@@ -22,7 +22,7 @@ const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 pub(in crate::node) struct Sweeper {
     /// Highest compacted revision whose obsolete versions are gone from the store.
     completed: i64,
-    sweep: Option<Sweep>,
+    sweep: Option<CompactionSweep>,
     /// Versions that have been removed from the index but not yet from the store.
     stored: BTreeSet<KvRevision>,
     /// Rows removed from the store since the last sync.

@@ -1,32 +1,32 @@
 //! Defragmentation, during which the event loop does nothing else.
 
 use super::EventLoop;
-use crate::node::apply::Done;
+use crate::node::apply::ApplyResults;
 use crate::node::failure::MemberError;
 use crate::platform::{blocking, charge_rows};
 
 impl EventLoop {
     /// Defragments the store if any caller has requested it.
     pub(super) async fn defragment(&mut self) -> Result<(), MemberError> {
-        let callers = std::mem::take(&mut self.later.defragment);
+        let callers = std::mem::take(&mut self.deferred.defragment);
         if callers.is_empty() {
             return Ok(());
         }
-        self.defragments.set(true);
+        self.is_defragmenting.set(true);
         // Obsolete versions must not be copied into the new store.
         while self.is_sweeping() {
             self.sweep().await?;
         }
-        let mut built = self.rebuild().await?;
+        let mut succeeded = self.rebuild().await?;
         // A large value that fitted into no gap keeps the file long. A second pass moves it into the space that other
         // values have vacated.
-        if built && self.applier.storage.has_large_gaps() {
-            built = self.rebuild().await?;
+        if succeeded && self.applier.storage.has_large_gaps() {
+            succeeded = self.rebuild().await?;
         }
-        self.defragments.set(false);
+        self.is_defragmenting.set(false);
         for caller in callers {
             // The caller may have been dropped.
-            let _ = caller.send(built);
+            let _ = caller.send(succeeded);
         }
         Ok(())
     }
@@ -35,11 +35,11 @@ impl EventLoop {
     /// can read, so a new view is published after each step that frees some.
     async fn rebuild(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
-        self.publish(Done::nothing_new()).await?;
+        self.publish(ApplyResults::republish()).await?;
         charge_rows(self.raft.raft.id, self.applier.state.key_count()).await;
-        let built = self.applier.defragment().await?;
-        self.publish(Done::nothing_new()).await?;
-        blocking(|| self.applier.storage.shorten())?;
-        Ok(built)
+        let succeeded = self.applier.defragment().await?;
+        self.publish(ApplyResults::republish()).await?;
+        blocking(|| self.applier.storage.truncate_blob_file())?;
+        Ok(succeeded)
     }
 }

@@ -2,9 +2,9 @@
 //! change against their health before appending it.
 
 use super::EventLoop;
-use crate::node::conf_change::{Appended, Hindrance, conf_change};
+use crate::node::conf_change::{AppendResult, ProposalRejection, conf_change};
 use crate::node::failure::MemberError;
-use crate::observer::Observed;
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::state::{MemberOp, MemberRole, Op};
 use crate::storage::conf_state;
@@ -21,21 +21,21 @@ const READY_TENTHS: u64 = 9;
 
 impl EventLoop {
     /// Appends a membership change as leader, unless another change is pending or the cluster's health forbids it.
-    pub(super) fn append_change(&mut self, entry: &Bytes) -> Appended {
+    pub(super) fn append_change(&mut self, entry: &Bytes) -> AppendResult {
         let command = entry::decode(entry).expect("what is not to be decoded is not proposed");
         let change = conf_change(&command.op).expect("only changes come here");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.
-        let leaves = self.applier.state.is_removed(self.raft.raft.id);
-        if leaves || self.raft.raft.has_pending_conf() {
-            return Appended::No;
+        let is_removed = self.applier.state.is_removed(self.raft.raft.id);
+        if is_removed || self.raft.raft.has_pending_conf() {
+            return AppendResult::Dropped;
         }
         // An unauthorised caller must get the permission error from apply, and learn nothing about the members' health.
         let state = &self.applier.state;
         if state.permit(&command.caller, &command.op).is_ok()
-            && let Some(hindrance) = self.hindrance(&command.op)
+            && let Some(rejection) = self.rejection_reason(&command.op)
         {
-            return Appended::Hindered(hindrance);
+            return AppendResult::Rejected(rejection);
         }
         let change = ConfChangeV2 {
             context: entry.clone(),
@@ -50,22 +50,25 @@ impl EventLoop {
         message.from = self.raft.raft.id;
         message.set_entries(vec![entry].into());
         match self.raft.step(message) {
-            Ok(()) => Appended::Yes,
-            Err(_) => Appended::No,
+            Ok(()) => AppendResult::Accepted,
+            Err(_) => AppendResult::Dropped,
         }
     }
 
     /// Passes accepted membership changes to raft, except this member's own removal, because raft-rs cannot lead
     /// without being a member. Until it stops, the member may safely count itself, since every quorum of the old
     /// configuration overlaps every quorum of the new one.
-    pub(super) fn tell_raft_of(&mut self, changes: &[ConfChangeV2]) -> Result<(), MemberError> {
+    pub(super) fn apply_conf_changes(
+        &mut self,
+        changes: &[ConfChangeV2],
+    ) -> Result<(), MemberError> {
         let own = self.raft.raft.id;
         for change in changes {
             let mut parts = change.changes.iter();
-            let leaves = parts.any(|part| {
+            let is_removed = parts.any(|part| {
                 part.node_id == own && part.get_change_type() == ConfChangeType::RemoveNode
             });
-            if !leaves {
+            if !is_removed {
                 self.raft.apply_conf_change(change)?;
             }
         }
@@ -90,37 +93,38 @@ impl EventLoop {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;
         }
-        let mut counted = self.raft.raft.prs().conf().to_conf_state();
-        counted.voters.sort_unstable();
-        counted.learners.sort_unstable();
-        let equal = counted == conf_state(&self.applier.state.image().members);
+        let mut raft_conf = self.raft.raft.prs().conf().to_conf_state();
+        raft_conf.voters.sort_unstable();
+        raft_conf.learners.sort_unstable();
+        let equal = raft_conf == conf_state(&self.applier.state.image().members);
         let index = self.applier.state.meta().applied_index;
-        self.observer.observe(Observed::Compared { index, equal });
+        self.observer
+            .observe(ObservedEvent::Compared { index, equal });
     }
 
     /// Returns the reason why a membership change is unsafe now, if there is one. Follows etcd's `mayAddMember`,
     /// `mayRemoveMember` and `isLearnerReady` (`server/etcdserver/server.go`).
-    fn hindrance(&self, op: &Op) -> Option<Hindrance> {
+    fn rejection_reason(&self, op: &Op) -> Option<ProposalRejection> {
         let Op::Member(op) = op else { return None };
-        let is_away = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
+        let is_unreachable = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
         let voters = self.applier.state.members();
         let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
         let voters: Vec<u64> = voters.map(|(id, _)| id).collect();
-        let active = voters.iter().filter(|id| !is_away(**id)).count();
+        let active = voters.iter().filter(|id| !is_unreachable(**id)).count();
         let is_unhealthy = match op {
             MemberOp::Add(_) => active < voters.len(),
             // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,
             // Removing an unreachable member cannot cost the quorum.
             MemberOp::Remove(id) => {
-                voters.contains(id) && !is_away(*id) && active - 1 <= (voters.len() - 1) / 2
+                voters.contains(id) && !is_unreachable(*id) && active - 1 <= (voters.len() - 1) / 2
             }
             MemberOp::Promote(id) => {
-                return self.lags(*id).then_some(Hindrance::LearnerLags);
+                return self.lags(*id).then_some(ProposalRejection::LearnerLags);
             }
             MemberOp::Publish(_) | MemberOp::Update(..) | MemberOp::Alarm(_) => false,
         };
-        is_unhealthy.then_some(Hindrance::Unhealthy)
+        is_unhealthy.then_some(ProposalRejection::Unhealthy)
     }
 
     /// Returns the best voter to transfer leadership to, if this member is the leader. Prefers a responsive voter, and
@@ -143,9 +147,11 @@ impl EventLoop {
     fn lags(&self, learner: u64) -> bool {
         let members = self.raft.raft.prs();
         let matched = |id| members.get(id).map(|progress| progress.matched);
-        let (Some(known), Some(own)) = (matched(learner), matched(self.raft.raft.id)) else {
+        let (Some(learner_index), Some(leader_index)) =
+            (matched(learner), matched(self.raft.raft.id))
+        else {
             return false;
         };
-        known * 10 < own * READY_TENTHS
+        learner_index * 10 < leader_index * READY_TENTHS
     }
 }

@@ -1,5 +1,5 @@
 //! The event loop: the single task that owns raft and the state. Each iteration drains the queued events, so that
-//! proposals share a transaction and a sync. It then processes raft's `Ready` in [`EventLoop::work_off`].
+//! proposals share a transaction and a sync. It then processes raft's `Ready` in [`EventLoop::process_ready`].
 
 mod defragment;
 mod members;
@@ -9,26 +9,26 @@ mod sweep;
 
 pub(super) use propose::APPEND_BYTES_MAX;
 
-use super::apply::{Applier, Done};
-use super::barriers::Barriers;
+use super::apply::{Applier, ApplyResults};
+use super::barriers::ReadBarriers;
 use super::compaction::sweeper::Sweeper;
-use super::event::{Event, Forwarded};
+use super::event::{ForwardedProposal, LoopEvent};
 use super::failure::MemberError;
 use super::lease::LeaseKeeper;
-use super::log::Log;
-use super::peer::Peers;
+use super::log::RaftLogStore;
+use super::peer::PeerTransport;
 use super::peer::guard;
-use super::proposal::{Proposal, Proposals};
-use super::snapshot::inbox::Inbox;
+use super::proposal::{Proposal, ProposalTracker};
+use super::snapshot::inbox::SnapshotInbox;
 use super::ticker::Ticker;
 use super::token::TokenKeeper;
 use super::versions::keeper::VersionKeeper;
-use super::versions::needed_by_own;
+use super::versions::required_version_for_internal;
 use super::{NodeStatus, View, Watches};
 use crate::metrics::MemberMetrics;
-use crate::observer::{Observed, Observer};
-use crate::platform::{Setter, charge_rows};
-use crate::window::{self, Window};
+use crate::observer::{ObservedEvent, Observer};
+use crate::platform::{ValueSetter, charge_rows};
+use crate::window::{self, DelayWindow};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
@@ -40,50 +40,50 @@ use tokio::sync::{mpsc, oneshot, watch};
 const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
-    pub(super) raft: RawNode<Log>,
+    pub(super) raft: RawNode<RaftLogStore>,
     pub(super) applier: Applier,
-    pub(super) proposals: Proposals,
-    pub(super) barriers: Barriers,
-    pub(super) inbox: Inbox,
-    pub(super) peers: Peers,
+    pub(super) proposals: ProposalTracker,
+    pub(super) barriers: ReadBarriers,
+    pub(super) inbox: SnapshotInbox,
+    pub(super) peers: PeerTransport,
     pub(super) ticker: Ticker,
     pub(super) token_keeper: TokenKeeper,
     pub(super) lease_keeper: LeaseKeeper,
     pub(super) version_keeper: VersionKeeper,
     pub(super) watches: Arc<Watches>,
-    pub(super) queue: mpsc::Receiver<Event>,
+    pub(super) queue: mpsc::Receiver<LoopEvent>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
-    pub(super) view: Setter<Arc<View>>,
+    pub(super) view: ValueSetter<Arc<View>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being defragmented.
-    pub(super) defragments: Setter<bool>,
+    pub(super) is_defragmenting: ValueSetter<bool>,
     /// Index that reads wait for instead of a ReadIndex in a single-member cluster; otherwise 0.
     pub(super) sole_index: Arc<AtomicU64>,
     /// Forwarded proposals that are appended once this iteration's events have been handled.
-    pub(super) forwarded: Vec<Forwarded>,
+    pub(super) forwarded: Vec<ForwardedProposal>,
     /// Term in which this member is the leader, as last reported to the observer; `None` if it was not the leader.
-    pub(super) led: Option<u64>,
+    pub(super) leader_term: Option<u64>,
     /// Ticks since this member was removed from the cluster.
-    pub(super) farewell_ticks: u32,
+    pub(super) ticks_since_removal: u32,
     /// Calls to raft and store maintenance that must wait until the current `Ready` is processed.
-    pub(super) later: Later,
+    pub(super) deferred: DeferredWork,
 }
 
 /// Work deferred until the current `Ready` is processed, because raft must not be called between `ready` and `advance`.
 #[derive(Default)]
-pub(super) struct Later {
+pub(super) struct DeferredWork {
     /// Peers whose messages were dropped.
     unreachable: BTreeSet<u64>,
     /// Peers whose snapshot could not be sent.
     pub(super) snapshot_lost: BTreeSet<u64>,
     /// Whether to retry the outstanding ReadIndex round, because the leader has changed or has become able to answer.
-    ask_again: bool,
+    retry_read_index: bool,
     /// Callers that wait for defragmentation.
     defragment: Vec<oneshot::Sender<bool>>,
     /// Index up to which the log is to be truncated.
-    outlived: Option<u64>,
+    truncate_up_to: Option<u64>,
     /// Background removal of the versions that compactions made obsolete.
     sweeper: Sweeper,
 }
@@ -106,20 +106,20 @@ impl EventLoop {
             self.wait(&mut events).await;
             self.check_readers()?;
             for event in events.drain(..) {
-                if let Event::Stop = event {
+                if let LoopEvent::Stop = event {
                     // With the applied index on disk, the next start can serve local reads without a quorum.
                     return self.applier.sync_store().await;
                 }
-                self.take(event)?;
+                self.handle_event(event)?;
             }
             self.propose();
-            self.ask();
+            self.begin_read_index();
             if self.raft.has_ready() {
-                self.work_off().await?;
+                self.process_ready().await?;
             }
-            if let Some(index) = self.later.outlived.take() {
+            if let Some(index) = self.deferred.truncate_up_to.take() {
                 let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
-                self.applier.let_go(index, log, observer).await?;
+                self.applier.truncate_and_sync(index, log, observer).await?;
             }
             self.sweep().await?;
             self.defragment().await?;
@@ -128,15 +128,15 @@ impl EventLoop {
     }
 
     /// Waits for events. Does not block while raft or a compaction has work to do.
-    async fn wait(&mut self, events: &mut Vec<Event>) {
+    async fn wait(&mut self, events: &mut Vec<LoopEvent>) {
         let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
             biased;
             // A dropped sender counts as a stop, because no stop signal could ever arrive.
-            _ = self.stop.wait_for(|stop| *stop) => events.push(Event::Stop),
+            _ = self.stop.wait_for(|stop| *stop) => events.push(LoopEvent::Stop),
             // The caller checks for the storage failure.
             () = self.applier.storage.failed() => {}
-            () = self.ticker.tick() => events.push(Event::Tick),
+            () = self.ticker.tick() => events.push(LoopEvent::Tick),
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
@@ -147,45 +147,47 @@ impl EventLoop {
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), MemberError> {
+    fn handle_event(&mut self, event: LoopEvent) -> Result<(), MemberError> {
         match event {
-            Event::Tick => self.tick()?,
-            Event::Messages(messages) => {
+            LoopEvent::Tick => self.tick()?,
+            LoopEvent::Messages(messages) => {
                 for message in messages {
                     self.step(message)?;
                 }
             }
-            Event::Unreachable(peer) => {
-                self.peers.lost(peer);
+            LoopEvent::Unreachable(peer) => {
+                self.peers.mark_unreachable(peer);
                 self.raft.report_unreachable(peer);
             }
-            Event::Propose(proposal) => self.proposals.add(proposal),
-            Event::Met { id, url } => self.peers.meet(id, &url),
-            Event::Removed => return Err(MemberError::Removed),
-            Event::Outdated(cluster) => {
+            LoopEvent::Propose(proposal) => self.proposals.add(proposal),
+            LoopEvent::PeerDiscovered { id, url } => self.peers.add_unknown_peer(id, &url),
+            LoopEvent::Removed => return Err(MemberError::Removed),
+            LoopEvent::Outdated(cluster) => {
                 let own = self.applier.version;
                 return Err(MemberError::Outdated { own, cluster });
             }
-            Event::Apart { index, others } => return Err(MemberError::Apart { index, others }),
-            Event::Refused {
+            LoopEvent::Diverged { index, others } => {
+                return Err(MemberError::Apart { index, others });
+            }
+            LoopEvent::NotAppended {
                 request_id,
                 term,
-                hindrance,
-            } => match hindrance {
-                None => self.proposals.refused(request_id, term),
-                Some(hindrance) => self.proposals.hindered(request_id, hindrance),
+                rejection,
+            } => match rejection {
+                None => self.proposals.mark_dropped(request_id, term),
+                Some(rejection) => self.proposals.reject(request_id, rejection),
             },
-            Event::Forwarded(forwarded) => self.forwarded.extend(forwarded),
-            Event::ReadIndex(caller) => self.barriers.join(caller),
-            Event::SnapshotPart { part, answer } => self.take_part(part, answer)?,
-            Event::SnapshotSent { to, id, complete } => self.snapshot_sent(to, id, complete),
-            Event::MoveLeader(to) => {
+            LoopEvent::Forwarded(forwarded) => self.forwarded.extend(forwarded),
+            LoopEvent::ReadIndex(caller) => self.barriers.join(caller),
+            LoopEvent::SnapshotPart { part, answer } => self.receive_snapshot_part(part, answer)?,
+            LoopEvent::SnapshotSent { to, id, complete } => self.snapshot_sent(to, id, complete),
+            LoopEvent::MoveLeader(to) => {
                 // A follower would forward the transfer to a leader that did not receive the request.
                 if self.raft.raft.state == StateRole::Leader {
                     self.raft.transfer_leader(to);
                 }
             }
-            Event::HandOver(caller) => {
+            LoopEvent::HandOver(caller) => {
                 let successor = self.successor();
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
@@ -193,20 +195,20 @@ impl EventLoop {
                 // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
-            Event::Defragment(caller) => self.later.defragment.push(caller),
-            Event::Outlived(index) => self.later.outlived = Some(index),
-            Event::AwaitCompaction { revision, caller } => {
-                self.later.sweeper.add_waiter(revision, caller);
+            LoopEvent::Defragment(caller) => self.deferred.defragment.push(caller),
+            LoopEvent::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
+            LoopEvent::AwaitCompaction { revision, caller } => {
+                self.deferred.sweeper.add_waiter(revision, caller);
             }
-            Event::Backup(caller) => {
+            LoopEvent::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
                 // The caller may have been dropped.
                 let _ = caller.send((self.applier.state.clone(), snapshot));
             }
             #[cfg(simulated)]
-            Event::CompareDerived => self.applier.compare_derived(self.observer.as_ref())?,
+            LoopEvent::CompareDerived => self.applier.compare_derived(self.observer.as_ref())?,
             // `run` handles this event itself.
-            Event::Stop => {}
+            LoopEvent::Stop => {}
         }
         Ok(())
     }
@@ -218,14 +220,14 @@ impl EventLoop {
             // A removed member keeps running for one election timeout so that its peers learn of the removal. A removed
             // leader may be the only member that knows the change is committed, and the others might otherwise still
             // need its vote.
-            self.farewell_ticks += 1;
-            if self.farewell_ticks > self.peers.election_ticks() {
+            self.ticks_since_removal += 1;
+            if self.ticks_since_removal > self.peers.election_ticks() {
                 return Err(MemberError::Removed);
             }
         }
         self.tick_snapshots()?;
         self.proposals.prune();
-        self.proposals.try_refused_again();
+        self.proposals.retry_dropped();
         if let Some(context) = self.barriers.tick() {
             self.metrics.slow_reads.add(1);
             self.raft.read_index(context);
@@ -233,8 +235,12 @@ impl EventLoop {
         let tokens = self.token_keeper.tick(&self.applier.state);
         let leases = self.lease_keeper.tick(&self.applier.state);
         for proposal in tokens.chain(leases) {
-            let needs = needed_by_own(&self.applier.state, &proposal.entry);
-            self.proposals.add(Proposal { needs, ..proposal });
+            let required_version =
+                required_version_for_internal(&self.applier.state, &proposal.entry);
+            self.proposals.add(Proposal {
+                required_version,
+                ..proposal
+            });
         }
         let state = &self.applier.state;
         let others = || self.peers.lowest_version(state.members().map(|(id, _)| id));
@@ -246,12 +252,12 @@ impl EventLoop {
     }
 
     fn step(&mut self, mut message: Message) -> Result<(), MemberError> {
-        self.peers.heard(&message);
+        self.peers.record_received(&message);
         if guard::admit(&self.raft, &message)? {
-            let leads = self.raft.raft.state == StateRole::Leader;
-            if leads && message.get_msg_type() == MessageType::MsgReadIndex {
-                for question in message.mut_entries().iter_mut() {
-                    question.data = self.barriers.stamp(&question.data).into();
+            let is_leader = self.raft.raft.state == StateRole::Leader;
+            if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
+                for request in message.mut_entries().iter_mut() {
+                    request.data = self.barriers.stamp(&request.data).into();
                 }
             }
             // Raft rejects stale or unexpected messages, which are normal on a network.
@@ -263,22 +269,22 @@ impl EventLoop {
     }
 
     /// Starts a ReadIndex round if one is due.
-    fn ask(&mut self) {
+    fn begin_read_index(&mut self) {
         if let Some(context) = self.barriers.begin() {
             self.raft.read_index(context);
         }
     }
 
     /// Processes one `Ready`. The order of the steps matters; see `ARCHITECTURE.md`.
-    async fn work_off(&mut self) -> Result<(), MemberError> {
+    async fn process_ready(&mut self) -> Result<(), MemberError> {
         let mut ready = self.raft.ready();
         self.check_log()?;
         if let Some(soft_state) = ready.ss() {
             // A new leader may accept proposals that the old one dropped, and it has not seen the pending ReadIndex
             // request.
             if soft_state.leader_id != INVALID_ID {
-                self.proposals.try_refused_again();
-                self.later.ask_again = true;
+                self.proposals.retry_dropped();
+                self.deferred.retry_read_index = true;
             }
         }
         self.observe_role();
@@ -288,15 +294,15 @@ impl EventLoop {
         // A leader sends appends before it has synced them itself, so that all members write in parallel. This is safe
         // because it counts its own copy towards the quorum only after `advance`.
         self.send(ready.take_messages());
-        if let Some(snapshot) = self.staged(ready.snapshot())? {
+        if let Some(snapshot) = self.snapshot_to_install(ready.snapshot())? {
             let hard_state = ready.hs().cloned();
             let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
             let observer = self.observer.as_ref();
             let applier = &mut self.applier;
             let installed = applier.install(&snapshot, hard_state, log, proposals, observer);
-            let done = installed.await?;
-            self.later.sweeper.reset();
-            self.publish(done).await?;
+            let results = installed.await?;
+            self.deferred.sweeper.reset();
+            self.publish(results).await?;
         }
         // These entries are durable on a quorum, so their callers need not wait for the sync below.
         self.apply(&ready.take_committed_entries()).await?;
@@ -313,22 +319,22 @@ impl EventLoop {
         self.send(light.take_messages());
         self.apply(&light.take_committed_entries()).await?;
         self.raft.advance_apply();
-        self.tell_raft();
+        self.run_deferred_raft_calls();
         // Proposals that a new term made retryable, or that fit again, need not wait for the next event.
         self.propose();
-        self.ask();
+        self.begin_read_index();
         Ok(())
     }
 
-    fn tell_raft(&mut self) {
-        for peer in std::mem::take(&mut self.later.unreachable) {
+    fn run_deferred_raft_calls(&mut self) {
+        for peer in std::mem::take(&mut self.deferred.unreachable) {
             self.raft.report_unreachable(peer);
         }
-        for peer in std::mem::take(&mut self.later.snapshot_lost) {
+        for peer in std::mem::take(&mut self.deferred.snapshot_lost) {
             self.raft.report_snapshot(peer, SnapshotStatus::Failure);
         }
-        if std::mem::take(&mut self.later.ask_again)
-            && let Some(context) = self.barriers.ask_again()
+        if std::mem::take(&mut self.deferred.retry_read_index)
+            && let Some(context) = self.barriers.retry()
         {
             self.raft.read_index(context);
         }
@@ -337,35 +343,39 @@ impl EventLoop {
     async fn apply(&mut self, committed: &[Entry]) -> Result<(), MemberError> {
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
-        let done = self.applier.apply(committed, log, proposals, observer)?;
-        let rows = done.happened.iter().map(|entry| entry.writes.len()).sum();
-        self.later.sweeper.count_written(&self.applier.state, rows);
+        let results = self.applier.apply(committed, log, proposals, observer)?;
+        let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
+        self.deferred
+            .sweeper
+            .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows).await;
-        self.tell_raft_of(&done.conf_changes)?;
-        if cfg!(simulated) && done.members_decided {
+        self.apply_conf_changes(&results.conf_changes)?;
+        if cfg!(simulated) && results.members_decided {
             self.compare_members();
         }
         // Publish before responding, so that a caller sees its own write in every later view.
-        self.publish(done).await
+        self.publish(results).await
     }
 
-    async fn publish(&mut self, done: Done) -> Result<(), MemberError> {
-        if !done.applied {
+    async fn publish(&mut self, results: ApplyResults) -> Result<(), MemberError> {
+        if !results.applied {
             return Ok(());
         }
         let term = self.raft.raft.term;
         self.publish_sole_index();
         self.token_keeper.applied(&self.applier.state);
-        self.token_keeper.hand_over(&done.happened).await;
-        if done.installed {
+        self.token_keeper
+            .planted_wait_for_login_queue(&results.effects)
+            .await;
+        if results.installed {
             self.lease_keeper.installed(&self.applier.state);
         }
-        self.lease_keeper.applied(done.leases);
-        if done.members_changed {
-            self.peers.follow(self.applier.state.members());
+        self.lease_keeper.applied(results.leases);
+        if results.members_changed {
+            self.peers.set_members(self.applier.state.members());
         }
-        self.peers.cluster_has(self.applier.state.version());
-        window::pass(Window::CommitToPublish, self.raft.raft.id).await;
+        self.peers.set_cluster_version(self.applier.state.version());
+        window::pass(DelayWindow::CommitToPublish, self.raft.raft.id).await;
         let state = self.applier.state.clone();
         let index = state.meta().applied_index;
         let values = self.applier.storage.reader()?;
@@ -375,39 +385,39 @@ impl EventLoop {
             values,
         });
         self.watches
-            .announce(done.happened, done.installed, view, &self.view);
-        self.observer.observe(Observed::Published { index });
+            .announce(results.effects, results.installed, view, &self.view);
+        self.observer.observe(ObservedEvent::Published { index });
         // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();
-        for (answer, outcome) in done.answers {
+        for (answer, outcome) in results.answers {
             // The caller may have timed out.
             let _ = answer.send(Ok(outcome));
         }
         if self.raft.raft.state == StateRole::Leader {
             // Proposals dropped because of the limit on uncommitted entries may fit now.
-            self.proposals.try_refused_again();
+            self.proposals.retry_dropped();
         }
         // A leader answers ReadIndex requests only after it has committed an entry in its own term.
-        self.later.ask_again |= done.term_began;
+        self.deferred.retry_read_index |= results.term_began;
         Ok(())
     }
 
     fn observe_role(&mut self) {
         let raft = &self.raft.raft;
-        let leads = (raft.state == StateRole::Leader).then_some(raft.term);
-        self.token_keeper.lead(leads);
-        self.lease_keeper.lead(leads);
-        self.version_keeper.lead(leads);
-        if leads == self.led {
+        let leader_term = (raft.state == StateRole::Leader).then_some(raft.term);
+        self.token_keeper.set_leader_term(leader_term);
+        self.lease_keeper.set_leader_term(leader_term);
+        self.version_keeper.set_leader_term(leader_term);
+        if leader_term == self.leader_term {
             return;
         }
-        let (term, leader) = (raft.term, leads.is_some());
+        let (term, leader) = (raft.term, leader_term.is_some());
         if !leader {
             self.withdraw_snapshots();
         }
         tracing::info!(term, leader, "role changed");
-        self.observer.observe(Observed::Role { term, leader });
-        self.led = leads;
+        self.observer.observe(ObservedEvent::Role { term, leader });
+        self.leader_term = leader_term;
     }
 
     fn send(&mut self, messages: Vec<Message>) {
@@ -422,7 +432,7 @@ impl EventLoop {
         }
         let messages = self.send_snapshots(messages);
         if !messages.is_empty() {
-            self.later
+            self.deferred
                 .unreachable
                 .append(&mut self.peers.send(messages));
         }
@@ -451,7 +461,7 @@ impl EventLoop {
             last_index: raft.raft_log.last_index(),
             applied_index: self.applier.state.meta().applied_index,
             db_size: self.applier.storage.size_bytes(),
-            db_size_in_use: self.applier.storage.kept_bytes(),
+            db_size_in_use: self.applier.storage.kv_bytes(),
         };
         self.metrics.committed.raise_to(raft.raft_log.committed);
         let leader_before = self.status.borrow().leader;

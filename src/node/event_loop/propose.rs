@@ -1,9 +1,9 @@
 //! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
-use crate::node::conf_change::{Appended, Hindrance};
-use crate::node::event::Forwarded;
-use crate::node::versions::is_early;
+use crate::node::conf_change::{AppendResult, ProposalRejection};
+use crate::node::event::ForwardedProposal;
+use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
@@ -21,8 +21,8 @@ impl EventLoop {
             self.append(term);
             return;
         }
-        for Forwarded { answer, .. } in self.forwarded.drain(..) {
-            let _ = answer.send(Appended::No);
+        for ForwardedProposal { answer, .. } in self.forwarded.drain(..) {
+            let _ = answer.send(AppendResult::Dropped);
         }
         let leader = self.raft.raft.leader_id;
         if leader != INVALID_ID {
@@ -32,36 +32,40 @@ impl EventLoop {
 
     /// Appends local and forwarded proposals as leader of `term`, in as few raft messages as their size allows.
     fn append(&mut self, term: u64) {
-        let mut batch = Batch::default();
+        let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
-            let origin = Origin::Own(proposal.request_id);
-            let (entry, alone) = (proposal.entry, proposal.is_conf_change);
-            if is_early(proposal.needs, &self.applier.state) {
-                self.tell(origin, Appended::Hindered(Hindrance::OlderMembers), term);
+            let origin = ProposalOrigin::Local(proposal.request_id);
+            let (entry, is_change) = (proposal.entry, proposal.is_conf_change);
+            if needs_newer_cluster(proposal.required_version, &self.applier.state) {
+                self.report_append_result(
+                    origin,
+                    AppendResult::Rejected(ProposalRejection::OlderMembers),
+                    term,
+                );
             } else {
-                self.append_to(&mut batch, entry, alone, origin, term);
+                self.append_to(&mut batch, entry, is_change, origin, term);
             }
         }
-        for Forwarded {
+        for ForwardedProposal {
             term: expected,
             entry,
             is_conf_change,
-            needs,
+            required_version,
             answer,
         } in std::mem::take(&mut self.forwarded)
         {
-            if expected == term && is_early(needs, &self.applier.state) {
-                let _ = answer.send(Appended::Hindered(Hindrance::OlderMembers));
+            if expected == term && needs_newer_cluster(required_version, &self.applier.state) {
+                let _ = answer.send(AppendResult::Rejected(ProposalRejection::OlderMembers));
             } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
                 self.append_to(
                     &mut batch,
                     entry,
                     is_conf_change,
-                    Origin::Peer(answer),
+                    ProposalOrigin::Peer(answer),
                     term,
                 );
             } else {
-                let _ = answer.send(Appended::No);
+                let _ = answer.send(AppendResult::Dropped);
             }
         }
         self.append_batch(batch, term);
@@ -69,16 +73,16 @@ impl EventLoop {
 
     fn append_to(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut ProposalBatch,
         entry: bytes::Bytes,
         is_conf_change: bool,
-        origin: Origin,
+        origin: ProposalOrigin,
         term: u64,
     ) {
         if is_conf_change {
             self.append_batch(std::mem::take(batch), term);
             let appended = self.append_change(&entry);
-            self.tell(origin, appended, term);
+            self.report_append_result(origin, appended, term);
             return;
         }
         if batch.bytes + entry.len() > APPEND_BYTES_MAX {
@@ -92,7 +96,7 @@ impl EventLoop {
         batch.origins.push(origin);
     }
 
-    fn append_batch(&mut self, batch: Batch, term: u64) {
+    fn append_batch(&mut self, batch: ProposalBatch, term: u64) {
         if batch.entries.is_empty() {
             return;
         }
@@ -102,23 +106,25 @@ impl EventLoop {
         message.set_entries(batch.entries.into());
         // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
-            Ok(()) => Appended::Yes,
-            Err(_) => Appended::No,
+            Ok(()) => AppendResult::Accepted,
+            Err(_) => AppendResult::Dropped,
         };
         for origin in batch.origins {
-            self.tell(origin, appended, term);
+            self.report_append_result(origin, appended, term);
         }
     }
 
     /// Reports to the proposer whether its entry was appended in `term`.
-    fn tell(&mut self, origin: Origin, appended: Appended, term: u64) {
+    fn report_append_result(&mut self, origin: ProposalOrigin, appended: AppendResult, term: u64) {
         match (origin, appended) {
-            (Origin::Own(_), Appended::Yes) => {}
-            (Origin::Own(request_id), Appended::No) => self.proposals.refused(request_id, term),
-            (Origin::Own(request_id), Appended::Hindered(hindrance)) => {
-                self.proposals.hindered(request_id, hindrance);
+            (ProposalOrigin::Local(_), AppendResult::Accepted) => {}
+            (ProposalOrigin::Local(request_id), AppendResult::Dropped) => {
+                self.proposals.mark_dropped(request_id, term)
             }
-            (Origin::Peer(answer), appended) => {
+            (ProposalOrigin::Local(request_id), AppendResult::Rejected(hindrance)) => {
+                self.proposals.reject(request_id, hindrance);
+            }
+            (ProposalOrigin::Peer(answer), appended) => {
                 let _ = answer.send(appended);
             }
         }
@@ -127,16 +133,16 @@ impl EventLoop {
 
 /// Proposals that are passed to raft in one message.
 #[derive(Default)]
-struct Batch {
+struct ProposalBatch {
     entries: Vec<Entry>,
-    origins: Vec<Origin>,
+    origins: Vec<ProposalOrigin>,
     bytes: usize,
 }
 
 /// Source of a proposal, which receives its result.
-enum Origin {
+enum ProposalOrigin {
     /// A local call, identified by its request id.
-    Own(u64),
+    Local(u64),
     /// A peer that forwarded the proposal and waits for the result.
-    Peer(oneshot::Sender<Appended>),
+    Peer(oneshot::Sender<AppendResult>),
 }

@@ -2,8 +2,8 @@
 
 use super::EventLoop;
 use crate::node::failure::MemberError;
-use crate::node::snapshot::inbox::Standing;
-use crate::observer::Observed;
+use crate::node::snapshot::inbox::SnapshotReceiverState;
+use crate::observer::ObservedEvent;
 use crate::pb::gatehousepb as pb;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
@@ -11,16 +11,18 @@ use tokio::sync::oneshot;
 
 impl EventLoop {
     /// Stages a received snapshot part. After the last part, passes the snapshot message to raft.
-    pub(super) fn take_part(
+    pub(super) fn receive_snapshot_part(
         &mut self,
         part: pb::SnapshotPart,
         answer: oneshot::Sender<pb::SnapshotProgress>,
     ) -> Result<(), MemberError> {
-        let standing = self.standing();
-        let taken = self.inbox.take(part, standing, &self.applier.storage)?;
-        if let Some(message) = taken.complete {
+        let receiver_state = self.receiver_state();
+        let result = self
+            .inbox
+            .receive(part, receiver_state, &self.applier.storage)?;
+        if let Some(message) = result.complete {
             if let Some(began) = self.inbox.began() {
-                let time = standing.now.saturating_sub(began);
+                let time = receiver_state.now.saturating_sub(began);
                 self.metrics.snapshots.observe(time);
             }
             if let Err(reason) = self.raft.step(message) {
@@ -33,12 +35,12 @@ impl EventLoop {
             }
         }
         // If the sender has disconnected, it will retry.
-        let _ = answer.send(taken.progress);
+        let _ = answer.send(result.progress);
         Ok(())
     }
 
-    fn standing(&self) -> Standing {
-        Standing {
+    fn receiver_state(&self) -> SnapshotReceiverState {
+        SnapshotReceiverState {
             term: self.raft.raft.term,
             applied: self.applier.state.meta().applied_index,
             installing: self.raft.snap().is_some(),
@@ -50,7 +52,7 @@ impl EventLoop {
     ///
     /// # Errors
     /// Returns [`MemberError::NotStaged`] if the inbox has not staged that snapshot.
-    pub(super) fn staged(
+    pub(super) fn snapshot_to_install(
         &mut self,
         snapshot: &Snapshot,
     ) -> Result<Option<SnapshotMetadata>, MemberError> {
@@ -75,7 +77,7 @@ impl EventLoop {
             let is_sent = offer.is_some_and(|offer| self.peers.send_snapshot(&message, offer));
             if !is_sent {
                 // Raft waits for a status report on every snapshot.
-                self.later.snapshot_lost.insert(message.to);
+                self.deferred.snapshot_lost.insert(message.to);
             }
         }
         others
@@ -84,7 +86,8 @@ impl EventLoop {
     /// Reports the end of a snapshot transfer to raft, which then resumes replication to that member or retries.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, complete: bool) {
         if let Some(index) = self.raft.mut_store().offers().ended(to, id, complete) {
-            self.observer.observe(Observed::SnapshotSent { to, index });
+            self.observer
+                .observe(ObservedEvent::SnapshotSent { to, index });
         }
         let status = if complete {
             SnapshotStatus::Finish
@@ -100,8 +103,8 @@ impl EventLoop {
             .offers()
             .tick(self.peers.election_ticks());
         self.inbox.keep_from(self.raft.raft.leader_id);
-        let standing = self.standing();
-        Ok(self.inbox.tick(standing, &self.applier.storage)?)
+        let receiver_state = self.receiver_state();
+        Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
     }
 
     /// Aborts all snapshot transfers and drops the offers after this member has lost leadership.

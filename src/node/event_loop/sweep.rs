@@ -1,20 +1,20 @@
 //! Runs the compaction sweeper in the event loop, one step between two raft batches.
 
 use super::EventLoop;
-use crate::node::apply::Done;
+use crate::node::apply::ApplyResults;
 use crate::node::failure::MemberError;
 use crate::platform::charge_rows;
 
 impl EventLoop {
     /// Whether a compaction is incomplete.
     pub(super) fn is_sweeping(&self) -> bool {
-        self.later.sweeper.has_work(&self.applier.state)
+        self.deferred.sweeper.has_work(&self.applier.state)
     }
 
     /// Performs one sweep step if a compaction is incomplete.
     pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
         if self.is_sweeping() {
-            let step = self.later.sweeper.step(&mut self.applier.state);
+            let step = self.deferred.sweeper.step(&mut self.applier.state);
             charge_rows(self.raft.raft.id, step.rows).await;
             self.applier
                 .remove_versions(&step.writes, step.sync)
@@ -22,10 +22,10 @@ impl EventLoop {
             if step.frees {
                 // The published view pins the removed data. Release it after each step, because freeing it all at once
                 // would stall the loop.
-                self.publish(Done::nothing_new()).await?;
+                self.publish(ApplyResults::republish()).await?;
             }
         }
-        self.later.sweeper.notify_waiters();
+        self.deferred.sweeper.notify_waiters();
         Ok(())
     }
 }

@@ -4,10 +4,10 @@
 //! includes such a member could lose acknowledged writes. The member therefore waits until enough peers to form a
 //! quorum with it report that they do not know it, or have no data either.
 
-use super::{ask, lost, others};
-use crate::config::{Age, Config, Member as ConfigMember};
+use super::{fetch_members, lost_data_message, other_initial_members};
+use crate::config::{Config, Member as ConfigMember, VersionConfig};
 use crate::node::failure::MemberError;
-use crate::node::peer::service::another_cluster;
+use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
@@ -24,41 +24,41 @@ use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
 /// Interval between log messages that list the peers this member waits for.
-const REMINDER: Duration = Duration::from_secs(5);
+const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Path of the only peer RPC that a member without data answers.
-const MEMBERS: &str = "/gatehousepb.Peer/Members";
+const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 
-/// Polls the peers until enough of them confirm that this member has not run before. Calls `waits` with a status
+/// Polls the peers until enough of them confirm that this member has not run before. Calls `on_wait` with a status
 /// message whenever the set of awaited peers changes, and with an empty string when the wait is over.
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
-pub async fn ask_others(
+pub async fn confirm_first_start(
     config: &Config,
-    age: Age,
+    version_config: VersionConfig,
     tls: Option<&ClientTls>,
-    mut waits: impl FnMut(&str),
+    mut on_wait: impl FnMut(&str),
 ) -> Result<(), MemberError> {
-    let mut silent: Vec<&ConfigMember> = others(config).collect();
+    let mut silent: Vec<&ConfigMember> = other_initial_members(config).collect();
     let mut missing = config.members.len() / 2;
-    let mut reminded: Option<Instant> = None;
-    let mut said = String::new();
+    let mut last_logged: Option<Instant> = None;
+    let mut last_status = String::new();
     let timeouts = PeerTimeouts::new(config);
     loop {
         let answers = join_all(
             silent
                 .iter()
-                .map(|other| ask(other, age.version, timeouts, tls)),
+                .map(|other| fetch_members(other, version_config.version, timeouts, tls)),
         )
         .await;
         let mut reasons = Vec::new();
         let answers = silent.into_iter().zip(answers);
         silent = Vec::new();
         for (other, answer) in answers {
-            match answer.and_then(|known| is_known(&known, config)) {
+            match answer.and_then(|known| has_run_before(&known, config)) {
                 Ok(true) => {
-                    let reason = lost(config.member_id);
+                    let reason = lost_data_message(config.member_id);
                     return Err(MemberError::CannotJoin { reason });
                 }
                 Ok(false) => missing = missing.saturating_sub(1),
@@ -69,8 +69,8 @@ pub async fn ask_others(
             }
         }
         if missing == 0 {
-            if !said.is_empty() {
-                waits("");
+            if !last_status.is_empty() {
+                on_wait("");
             }
             return Ok(());
         }
@@ -80,13 +80,13 @@ pub async fn ask_others(
         let text = format!(
             "this member has no data, and waits for {missing} of {names} to say whether they know it"
         );
-        if text != said {
-            waits(&text);
-            said.clone_from(&text);
+        if text != last_status {
+            on_wait(&text);
+            last_status.clone_from(&text);
         }
-        if reminded.is_none_or(|at| at.elapsed() >= REMINDER) {
+        if last_logged.is_none_or(|at| at.elapsed() >= WAIT_LOG_INTERVAL) {
             tracing::warn!(reasons = reasons.join("; "), "{text}");
-            reminded = Some(Instant::now());
+            last_logged = Some(Instant::now());
         }
         tokio::time::sleep(config.heartbeat).await;
     }
@@ -94,9 +94,12 @@ pub async fn ask_others(
 
 /// Whether a peer's response shows that this member has run before, because it contains the client URLs that the member
 /// publishes at startup.
-fn is_known(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
+fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     if answer.cluster_id != config.cluster_id {
-        return Err(another_cluster(config.cluster_id, answer.cluster_id));
+        return Err(cluster_mismatch_message(
+            config.cluster_id,
+            answer.cluster_id,
+        ));
     }
     let has_run =
         |member: &rpc::Member| member.id == config.member_id && !member.client_ur_ls.is_empty();
@@ -105,14 +108,14 @@ fn is_known(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
 
 /// Returns the peer router of a member that waits before its first start. It reports an empty member list and rejects
 /// all other calls as unavailable.
-pub fn blank_answers(cluster_id: u64) -> Router {
+pub fn first_start_peer_router(cluster_id: u64) -> Router {
     let members = move |request: HttpRequest| async move {
-        let nobody = MembersResponse {
+        let empty = MembersResponse {
             cluster_id,
             members: Vec::new(),
         };
         let answer = tower::service_fn(move |_: Request<MembersRequest>| {
-            ready(Ok::<_, Status>(Response::new(nobody.clone())))
+            ready(Ok::<_, Status>(Response::new(empty.clone())))
         });
         let codec = ProstCodec::<MembersResponse, MembersRequest>::default();
         Grpc::new(codec)
@@ -121,11 +124,11 @@ pub fn blank_answers(cluster_id: u64) -> Router {
             .into_response()
     };
     Router::new()
-        .route(MEMBERS, axum::routing::post(members))
-        .fallback(|| ready(waiting()))
+        .route(MEMBERS_RPC_PATH, axum::routing::post(members))
+        .fallback(|| ready(unavailable_response()))
 }
 
-fn waiting() -> HttpResponse {
+fn unavailable_response() -> HttpResponse {
     Status::unavailable("the member waits for others before its first start")
         .into_http::<axum::body::Body>()
 }

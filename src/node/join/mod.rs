@@ -19,7 +19,7 @@ use tokio::time::Instant;
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`] if no peer supplies the ids within the request timeout.
-pub(super) async fn identify(
+pub(super) async fn fetch_ids(
     config: &mut Config,
     version: Version,
     tls: Option<&ClientTls>,
@@ -34,15 +34,15 @@ pub(super) async fn identify(
     let mut reason = "--initial-cluster names no other member".to_owned();
     loop {
         for other in &others {
-            match ask(other, version, PeerTimeouts::new(config), tls)
+            match fetch_members(other, version, PeerTimeouts::new(config), tls)
                 .await
-                .and_then(|known| find(&known, &own))
+                .and_then(|response| find_own_ids(&response, &own))
             {
                 Ok((cluster_id, member_id)) => {
                     (config.cluster_id, config.member_id) = (cluster_id, member_id);
                     return Ok(());
                 }
-                Err(refusal) => reason = format!("{}: {refusal}", other.peer_address),
+                Err(error) => reason = format!("{}: {error}", other.peer_address),
             }
         }
         if others.is_empty() || Instant::now() >= deadline {
@@ -54,22 +54,22 @@ pub(super) async fn identify(
 
 /// Whether peers can later recognise that this member has run. They do so by the client URLs that it publishes at
 /// startup.
-pub(super) fn leaves_traces(config: &Config) -> bool {
+pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
 
 /// Returns the initial members other than this one.
-fn others(config: &Config) -> impl Iterator<Item = &ConfigMember> {
+fn other_initial_members(config: &Config) -> impl Iterator<Item = &ConfigMember> {
     let others = config.members.iter();
     others.filter(|member| member.id != config.member_id)
 }
 
 /// Returns the error message for a member that has run before and has lost its data.
-fn lost(member_id: u64) -> String {
+fn lost_data_message(member_id: u64) -> String {
     format!("member {member_id:016x} has run before, and its data is not here: {REPLACE}")
 }
 
-async fn ask(
+async fn fetch_members(
     member: &ConfigMember,
     version: Version,
     timeouts: PeerTimeouts,
@@ -79,24 +79,24 @@ async fn ask(
     let mut client = PeerClient::new(timeouts.channel(addresses, tls.cloned()));
     let mut request = tonic::Request::new(MembersRequest {});
     request.set_timeout(timeouts.first_response);
-    handshake::introduce(version, request.metadata_mut());
+    handshake::attach_version(version, request.metadata_mut());
     let answer = client.members(request).await;
     let answer = answer.map_err(|status| status.message().to_owned())?;
     Ok(answer.into_inner())
 }
 
 /// Returns the cluster id and the id of the member that has one of the comma-separated peer addresses in `own`.
-fn find(known: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
+fn find_own_ids(response: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
     let is_own = |member: &&rpc::Member| {
         let mut urls = member.peer_ur_ls.iter();
         urls.any(|url| address_in(url).is_some_and(|at| own.split(',').any(|own| own == at)))
     };
-    match known.members.iter().find(is_own) {
+    match response.members.iter().find(is_own) {
         None => Err(format!(
             "the cluster has no member with the peer URL of this one, {own}: add it first"
         )),
         // A member with a name has run before. It has lost votes and acknowledgements that its peers rely on.
-        Some(member) if !member.name.is_empty() => Err(lost(member.id)),
-        Some(member) => Ok((known.cluster_id, member.id)),
+        Some(member) if !member.name.is_empty() => Err(lost_data_message(member.id)),
+        Some(member) => Ok((response.cluster_id, member.id)),
     }
 }

@@ -2,18 +2,18 @@
 //! came first. The leader also checkpoints the remaining time of long leases in the log, so that a restart does not
 //! reset them to their full TTL.
 
-pub(in crate::node) mod times;
+pub(in crate::node) mod deadlines;
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
+use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
 use crate::node::proposal::{Proposal, RequestIds};
 use crate::platform::Clock;
 use crate::state::v2::{self, V2};
 use crate::state::{LeaseRecord, Op, State};
+use deadlines::{ExpiredLease, LeaseDeadlines};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use times::{Due, Times};
 
 /// Maximum number of lease expiries in flight. Further expiries wait for the next tick.
 const EXPIRIES_MAX: usize = 1000;
@@ -28,40 +28,42 @@ const CHECKPOINTS_MAX: usize = 1000;
 #[derive(Debug)]
 pub(in crate::node) struct LeaseClock {
     clock: Clock,
-    times: Mutex<Times>,
+    deadlines: Mutex<LeaseDeadlines>,
 }
 
 impl LeaseClock {
     pub(in crate::node) fn new(clock: Clock, state: &State) -> LeaseClock {
-        let times = Mutex::new(Times::restore(clock.mono(), state.leases()));
-        LeaseClock { clock, times }
+        let deadlines = Mutex::new(LeaseDeadlines::restore(clock.mono(), state.leases()));
+        LeaseClock { clock, deadlines }
     }
 
     /// Returns the remaining time of lease `id` by this member's clock, or `None` if the lease is unknown.
     pub(in crate::node) fn left(&self, id: i64) -> Option<Duration> {
-        self.times().left(self.clock.mono(), id)
+        self.deadlines().left(self.clock.mono(), id)
     }
 
-    fn times(&self) -> MutexGuard<'_, Times> {
+    fn deadlines(&self) -> MutexGuard<'_, LeaseDeadlines> {
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+        self.deadlines
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Proposes lease expiries, lease checkpoints and the expiry of v2 keys while this member is the leader.
 pub(in crate::node) struct LeaseKeeper {
     clock: Arc<LeaseClock>,
-    errands: Errands,
+    proposer: InternalProposer,
     /// Election timeout: the time that a client may need to find a new leader before it can renew.
     election: Duration,
     /// Term in which this member is the leader; `None` if it is not.
-    leads: Option<u64>,
+    leader_term: Option<u64>,
     /// Pending expiry proposals, by lease id.
-    expiries: BTreeMap<i64, (Due, Errand)>,
-    checkpoint: Option<Errand>,
+    expiries: BTreeMap<i64, (ExpiredLease, InternalProposal)>,
+    checkpoint: Option<InternalProposal>,
     /// Pending proposal to expire v2 keys, which carry their own expiry times.
-    keys: Option<Errand>,
-    looked: Duration,
+    v2_expiry: Option<InternalProposal>,
+    last_tick: Duration,
 }
 
 impl LeaseKeeper {
@@ -72,28 +74,28 @@ impl LeaseKeeper {
     ) -> LeaseKeeper {
         LeaseKeeper {
             clock: Arc::clone(clock),
-            errands: Errands::new(config, request_ids),
+            proposer: InternalProposer::new(config, request_ids),
             election: config.election,
-            leads: None,
+            leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint: None,
-            keys: None,
-            looked: Duration::ZERO,
+            v2_expiry: None,
+            last_tick: Duration::ZERO,
         }
     }
 
     /// Records the term in which this member is the leader, or `None` if it is not. A new leader expires no lease for
     /// one election timeout, so that clients can find it and renew.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if self.leads == term {
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if self.leader_term == term {
             return;
         }
-        self.leads = term;
+        self.leader_term = term;
         self.expiries.clear();
-        (self.checkpoint, self.keys) = (None, None);
+        (self.checkpoint, self.v2_expiry) = (None, None);
         if term.is_some() {
             let earliest = self.clock.clock.mono() + self.election;
-            self.clock.times().put_off(earliest);
+            self.clock.deadlines().postpone_until(earliest);
         }
     }
 
@@ -103,85 +105,89 @@ impl LeaseKeeper {
             return;
         }
         let now = self.clock.clock.mono();
-        let mut times = self.clock.times();
+        let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
-            times.applied(now, id, record);
+            deadlines.applied(now, id, record);
         }
     }
 
     /// Rebuilds the deadlines after a snapshot has replaced the state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
-        *self.clock.times() = Times::restore(now, state.leases());
+        *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
     }
 
     /// Returns the expiry and checkpoint proposals that are due.
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
-        let stood_still = self.looked + self.election < now;
-        self.looked = now;
-        if self.leads.is_none() || stood_still {
+        let was_paused = self.last_tick + self.election < now;
+        self.last_tick = now;
+        if self.leader_term.is_none() || was_paused {
             return Vec::new();
         }
         let mut proposals = self.expire(now);
-        proposals.extend(self.note(now));
-        proposals.extend(self.end_keys(state.v2()));
+        proposals.extend(self.propose_checkpoint(now));
+        proposals.extend(self.expire_v2_keys(state.v2()));
         proposals
     }
 
     /// Proposes the expiry of the v2 keys that are due. Their expiry times are wall-clock times.
-    fn end_keys(&mut self, state: &V2) -> Option<Proposal> {
+    fn expire_v2_keys(&mut self, state: &V2) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
-        if state.next_end().is_none_or(|end| end > now) {
+        if state.next_expiry().is_none_or(|end| end > now) {
             return None;
         }
-        if let Some(Fate::Unknown) = self.keys.as_mut().map(Errand::fate) {
+        if let Some(InternalProposalStatus::Pending) =
+            self.v2_expiry.as_mut().map(InternalProposal::status)
+        {
             return None;
         }
         let (caller, op) = (v2::Caller::Decided, v2::Op::Expire(now));
         let command = Box::new(v2::Command { caller, op });
-        let (errand, proposal) = self.errands.begin(Op::V2(command));
-        self.keys = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::V2(command));
+        self.v2_expiry = Some(pending);
         Some(proposal)
     }
 
     fn expire(&mut self, now: Duration) -> Vec<Proposal> {
-        let times = self.clock.times();
+        let deadlines = self.clock.deadlines();
         self.expiries
-            .retain(|_, (_, errand)| matches!(errand.fate(), Fate::Unknown));
+            .retain(|_, (_, pending)| matches!(pending.status(), InternalProposalStatus::Pending));
         let free = EXPIRIES_MAX.saturating_sub(self.expiries.len());
-        let unasked = |due: &Due| {
-            let asked = self.expiries.get(&due.id);
-            asked.is_none_or(|(asked, _)| asked != due)
+        let not_proposed = |due: &ExpiredLease| {
+            let proposed = self.expiries.get(&due.id);
+            proposed.is_none_or(|(proposed, _)| proposed != due)
         };
-        let due: Vec<Due> = times.due(now).filter(unasked).take(free).collect();
-        drop(times);
+        let due: Vec<ExpiredLease> = deadlines.due(now).filter(not_proposed).take(free).collect();
+        drop(deadlines);
         due.into_iter()
             .map(|due| {
-                let (errand, proposal) = self
-                    .errands
+                let (pending, proposal) = self
+                    .proposer
                     .begin(Op::LeaseExpire(due.id, due.renewed_index));
-                self.expiries.insert(due.id, (due, errand));
+                self.expiries.insert(due.id, (due, pending));
                 proposal
             })
             .collect()
     }
 
-    fn note(&mut self, now: Duration) -> Option<Proposal> {
-        if let Some(Fate::Unknown) = self.checkpoint.as_mut().map(Errand::fate) {
+    fn propose_checkpoint(&mut self, now: Duration) -> Option<Proposal> {
+        if let Some(InternalProposalStatus::Pending) =
+            self.checkpoint.as_mut().map(InternalProposal::status)
+        {
             return None;
         }
         self.checkpoint = None;
-        let times = self.clock.times();
-        let left = times.checkpoints(now, CHECKPOINT_INTERVAL);
+        let deadlines = self.clock.deadlines();
+        let left = deadlines.checkpoints(now, CHECKPOINT_INTERVAL);
         let left: Vec<_> = left.take(CHECKPOINTS_MAX).collect();
-        drop(times);
+        drop(deadlines);
         if left.is_empty() {
             return None;
         }
-        let (errand, proposal) = self.errands.begin(Op::LeaseCheckpoint(left));
-        self.checkpoint = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::LeaseCheckpoint(left));
+        self.checkpoint = Some(pending);
         Some(proposal)
     }
 }

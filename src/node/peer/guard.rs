@@ -3,7 +3,7 @@
 //! member.
 
 use crate::node::failure::MemberError;
-use crate::node::log::Log;
+use crate::node::log::RaftLogStore;
 use raft::RawNode;
 use raft::eraftpb::{Message, MessageType};
 
@@ -12,7 +12,10 @@ use raft::eraftpb::{Message, MessageType};
 /// # Errors
 /// Returns [`MemberError::LostEntries`] if the message shows that acknowledged entries are missing, and
 /// [`MemberError::Forked`] if it conflicts with a committed entry.
-pub(in crate::node) fn admit(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberError> {
+pub(in crate::node) fn admit(
+    raft: &RawNode<RaftLogStore>,
+    message: &Message,
+) -> Result<bool, MemberError> {
     match message.get_msg_type() {
         MessageType::MsgAppend => admit_append(raft, message),
         MessageType::MsgHeartbeat => admit_heartbeat(raft, message),
@@ -44,7 +47,7 @@ pub(in crate::node) fn admit(raft: &RawNode<Log>, message: &Message) -> Result<b
     }
 }
 
-fn admit_append(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberError> {
+fn admit_append(raft: &RawNode<RaftLogStore>, message: &Message) -> Result<bool, MemberError> {
     if message.term < raft.raft.term {
         return Ok(true);
     }
@@ -72,7 +75,7 @@ fn admit_append(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberEr
     Ok(true)
 }
 
-fn admit_heartbeat(raft: &RawNode<Log>, message: &Message) -> Result<bool, MemberError> {
+fn admit_heartbeat(raft: &RawNode<RaftLogStore>, message: &Message) -> Result<bool, MemberError> {
     let last_index = raft.raft.raft_log.last_index();
     // A leader never sends a commit index beyond the index that this member has acknowledged.
     if message.term >= raft.raft.term && message.commit > last_index {

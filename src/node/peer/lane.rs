@@ -11,32 +11,32 @@ const LANE: &str = "gatehouse-lane";
 
 /// One of the two connections to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lane {
+pub(super) enum PeerLane {
     /// Carries appends, votes, snapshots and forwarded proposals.
     Main,
     /// Carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
-impl Lane {
+impl PeerLane {
     /// Returns the lane that `message` uses when both connections are up.
-    pub(super) fn of_message(message: &Message) -> Lane {
+    pub(super) fn of_message(message: &Message) -> PeerLane {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
             | MessageType::MsgHeartbeatResponse
             | MessageType::MsgReadIndex
-            | MessageType::MsgReadIndexResp => Lane::Heartbeat,
-            _ => Lane::Main,
+            | MessageType::MsgReadIndexResp => PeerLane::Heartbeat,
+            _ => PeerLane::Main,
         }
     }
 
     /// Returns the lane named in a stream's metadata, or `None` for a sender of an earlier release.
-    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<Lane> {
-        let is_heartbeat = metadata.get(LANE)? == Lane::Heartbeat.name();
+    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerLane> {
+        let is_heartbeat = metadata.get(LANE)? == PeerLane::Heartbeat.name();
         Some(if is_heartbeat {
-            Lane::Heartbeat
+            PeerLane::Heartbeat
         } else {
-            Lane::Main
+            PeerLane::Main
         })
     }
 
@@ -47,8 +47,8 @@ impl Lane {
 
     fn name(self) -> &'static str {
         match self {
-            Lane::Main => "main",
-            Lane::Heartbeat => "heartbeat",
+            PeerLane::Main => "main",
+            PeerLane::Heartbeat => "heartbeat",
         }
     }
 }

@@ -5,31 +5,31 @@
 //! unreachable. A broken stream loses the messages in flight and is reopened. Proposals are forwarded to the leader in
 //! batches, as separate RPCs on the same connection.
 
+mod connection_log;
 pub(in crate::node) mod guard;
 mod lane;
-mod letter;
+mod message_info;
 mod repeated_append;
 pub(in crate::node) mod service;
 mod stream;
 pub(in crate::node) mod timeouts;
-mod trouble;
 
 use crate::config::Config;
-use crate::mail::{self, Call, Fate, Letter, Mark};
+use crate::message_hooks::{self, MessageFate, MessageInfo, ObservedMessageId, PeerRpcId};
 use crate::metrics::{MemberMetrics, PeerMetrics};
-use crate::node::conf_change::Appended;
-use crate::node::event::Event;
-use crate::node::handle::Common;
-use crate::node::proposal::Outgoing;
-use crate::node::snapshot::offers::Offer;
-use crate::node::snapshot::sender::Transfer;
+use crate::node::conf_change::AppendResult;
+use crate::node::event::LoopEvent;
+use crate::node::handle::SharedNodeState;
+use crate::node::proposal::OutgoingProposal;
+use crate::node::snapshot::offers::SnapshotOffer;
+use crate::node::snapshot::sender::SnapshotTransfer;
 use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
-use lane::Lane;
-use letter::letter;
+use lane::PeerLane;
+use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
 use repeated_append::{RepeatedAppends, entry_bytes};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,15 +49,15 @@ const MAILBOX_MESSAGES_MAX: usize = 1024;
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// Outgoing connections to all peers.
-pub(in crate::node) struct Peers {
+pub(in crate::node) struct PeerTransport {
     cluster_id: u64,
     member_id: u64,
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
     /// This member's peer URL.
     own_url: String,
-    links: BTreeMap<u64, Link>,
-    events: mpsc::Sender<Event>,
+    links: BTreeMap<u64, PeerLink>,
+    events: mpsc::Sender<LoopEvent>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
     /// This member's version.
@@ -66,18 +66,18 @@ pub(in crate::node) struct Peers {
     cluster_version: Arc<AtomicU32>,
 }
 
-struct Link {
+struct PeerLink {
     /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
-    main: Outbox,
+    main: PeerOutbox,
     /// Separate connection for heartbeats, opened once the main connection has carried bulk data.
-    heartbeats: Option<Outbox>,
+    heartbeats: Option<PeerOutbox>,
     /// Bytes of entries sent since the last tick.
     tick_bytes: usize,
     appends: RepeatedAppends,
     /// Send time of the oldest unanswered heartbeat.
-    beat: Option<Duration>,
+    heartbeat_sent_at: Option<Duration>,
     /// Task of the snapshot transfer in progress, if any.
     transfer: Option<JoinHandle<()>>,
     /// Ticks since the last message from the peer.
@@ -85,23 +85,23 @@ struct Link {
 }
 
 /// The sending end of one peer connection. Dropping it ends the connection's task.
-struct Outbox {
-    mailbox: mpsc::Sender<(Message, Mark)>,
+struct PeerOutbox {
+    mailbox: mpsc::Sender<(Message, ObservedMessageId)>,
     channel: Channel,
     /// Version that the peer reported on connecting, as a number; [`NO_VERSION`] while it is disconnected.
     version: Arc<AtomicU32>,
 }
 
-impl Peers {
+impl PeerTransport {
     /// Creates a transport without any peers.
     pub(in crate::node) fn new(
         config: &Config,
         tls: Option<ClientTls>,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<LoopEvent>,
         clock: &Clock,
-        common: &Common,
-    ) -> Peers {
-        Peers {
+        common: &SharedNodeState,
+    ) -> PeerTransport {
+        PeerTransport {
             cluster_id: config.cluster_id,
             member_id: config.member_id,
             tls,
@@ -117,7 +117,7 @@ impl Peers {
     }
 
     /// Updates the links to match `members`: connects to every other member and drops all remaining links.
-    pub(in crate::node) fn follow<'a>(
+    pub(in crate::node) fn set_members<'a>(
         &mut self,
         members: impl Iterator<Item = (u64, &'a MemberRecord)>,
     ) {
@@ -127,21 +127,21 @@ impl Peers {
                 self.own_url = member.peer_urls.first().cloned().unwrap_or_default();
                 continue;
             }
-            let places = addresses_in(&member.peer_urls);
-            if !places.is_empty() {
-                addresses.insert(id, places);
+            let peer_addresses = addresses_in(&member.peer_urls);
+            if !peer_addresses.is_empty() {
+                addresses.insert(id, peer_addresses);
             }
         }
         self.links
             .retain(|id, link| addresses.get(id) == Some(&link.addresses));
-        for (id, places) in addresses {
-            self.connect(id, places);
+        for (id, peer_addresses) in addresses {
+            self.connect(id, peer_addresses);
         }
-        self.metrics.peers.keep(|id| self.links.contains_key(&id));
+        self.metrics.peers.retain(|id| self.links.contains_key(&id));
     }
 
     /// Records the cluster version. Streams to peers with an older version are not opened.
-    pub(in crate::node) fn cluster_has(&self, version: Version) {
+    pub(in crate::node) fn set_cluster_version(&self, version: Version) {
         self.cluster_version
             .store(version.number(), Ordering::Relaxed);
     }
@@ -160,7 +160,7 @@ impl Peers {
     }
 
     /// Connects to a peer that is not in the local membership yet, so that its messages can be answered.
-    pub(in crate::node) fn meet(&mut self, id: u64, url: &str) {
+    pub(in crate::node) fn add_unknown_peer(&mut self, id: u64, url: &str) {
         if id != self.member_id
             && let Some(address) = address_in(url)
         {
@@ -173,15 +173,15 @@ impl Peers {
         if self.links.contains_key(&id) {
             return;
         }
-        let metrics = self.metrics.peers.meet(id);
-        let link = Link {
-            main: self.spawn_stream(id, &addresses, Lane::Main, &metrics),
+        let metrics = self.metrics.peers.register(id);
+        let link = PeerLink {
+            main: self.spawn_stream(id, &addresses, PeerLane::Main, &metrics),
             heartbeats: None,
             tick_bytes: 0,
             appends: RepeatedAppends::default(),
             addresses,
             metrics,
-            beat: None,
+            heartbeat_sent_at: None,
             transfer: None,
             // The peer counts as silent until its first message.
             silent_ticks: u32::MAX,
@@ -196,12 +196,16 @@ impl Peers {
             return;
         };
         link.tick_bytes += bytes;
-        let is_shared = planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
-        if link.tick_bytes < BULK_BYTES_PER_TICK || link.heartbeats.is_some() || is_shared {
+        let planted_shares_connection =
+            planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
+        if link.tick_bytes < BULK_BYTES_PER_TICK
+            || link.heartbeats.is_some()
+            || planted_shares_connection
+        {
             return;
         }
         let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
-        let outbox = self.spawn_stream(id, &addresses, Lane::Heartbeat, &metrics);
+        let outbox = self.spawn_stream(id, &addresses, PeerLane::Heartbeat, &metrics);
         self.links
             .entry(id)
             .and_modify(|link| link.heartbeats = Some(outbox));
@@ -211,12 +215,12 @@ impl Peers {
         &self,
         id: u64,
         addresses: &[String],
-        lane: Lane,
+        lane: PeerLane,
         metrics: &Arc<PeerMetrics>,
-    ) -> Outbox {
+    ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
         let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
-        let (mailbox, letters) = mpsc::channel(MAILBOX_MESSAGES_MAX);
+        let (mailbox, outgoing) = mpsc::channel(MAILBOX_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
         let stream = PeerStream {
             cluster_id: self.cluster_id,
@@ -227,16 +231,16 @@ impl Peers {
             lane,
             timeouts: self.timeouts,
             channel: channel.clone(),
-            letters,
+            mailbox: outgoing,
             events: self.events.clone(),
             metrics: Arc::clone(metrics),
-            stream: mail::Stream::default(),
+            stream: message_hooks::ObservedStream::default(),
             version: self.version,
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
         };
         tokio::spawn(stream.run());
-        Outbox {
+        PeerOutbox {
             mailbox,
             channel,
             version,
@@ -253,7 +257,7 @@ impl Peers {
     }
 
     /// Updates a peer's liveness and metrics for a message received from it.
-    pub(in crate::node) fn heard(&mut self, message: &Message) {
+    pub(in crate::node) fn record_received(&mut self, message: &Message) {
         let Some(link) = self.links.get_mut(&message.from) else {
             return;
         };
@@ -263,7 +267,7 @@ impl Peers {
             link.metrics.appends_received.add(1);
         }
         if message.get_msg_type() == MessageType::MsgHeartbeatResponse
-            && let Some(sent) = link.beat.take()
+            && let Some(sent) = link.heartbeat_sent_at.take()
         {
             let time = self.clock.mono().saturating_sub(sent);
             link.metrics.round_trips.observe(time);
@@ -272,11 +276,11 @@ impl Peers {
     }
 
     /// Marks a disconnected peer as silent until its next message arrives.
-    pub(in crate::node) fn lost(&mut self, id: u64) {
+    pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
             link.appends = RepeatedAppends::default();
-            link.beat = None;
+            link.heartbeat_sent_at = None;
         }
     }
 
@@ -304,25 +308,29 @@ impl Peers {
                 continue;
             };
             let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
-            if is_heartbeat && link.beat.is_none() {
-                link.beat = Some(self.clock.mono());
+            if is_heartbeat && link.heartbeat_sent_at.is_none() {
+                link.heartbeat_sent_at = Some(self.clock.mono());
             }
             if message.get_msg_type() == MessageType::MsgAppend {
                 link.metrics.appends_sent.add(1);
             }
             link.appends.filter(&mut message);
-            let fate = mail::fate(self.member_id, to);
-            let mark = mail::sent(fate, || letter(&message));
+            let fate = message_hooks::fate(self.member_id, to);
+            let message_id = message_hooks::sent(fate, || summarise_message(&message));
             match fate {
-                Fate::Sent => {}
-                Fate::Lost => continue,
-                Fate::Late(pause) => {
-                    link.send_later(message, mark, pause);
+                MessageFate::Sent => {}
+                MessageFate::Lost => continue,
+                MessageFate::Late(delay) => {
+                    link.send_later(message, message_id, delay);
                     continue;
                 }
-                Fate::Twice(pause) => link.send_later(message.clone(), mark, pause),
+                MessageFate::Twice(delay) => link.send_later(message.clone(), message_id, delay),
             }
-            if link.mailbox(&message).try_send((message, mark)).is_err() {
+            if link
+                .mailbox(&message)
+                .try_send((message, message_id))
+                .is_err()
+            {
                 unreachable.insert(to);
                 link.metrics.lost.add(1);
                 self.metrics.lost_heartbeats.add(is_heartbeat.into());
@@ -332,16 +340,21 @@ impl Peers {
     }
 
     /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. One
-    /// [`Event::SnapshotSent`] follows. Returns false if the peer is unknown.
-    pub(in crate::node) fn send_snapshot(&mut self, message: &Message, offer: Arc<Offer>) -> bool {
+    /// [`LoopEvent::SnapshotSent`] follows. Returns false if the peer is unknown.
+    pub(in crate::node) fn send_snapshot(
+        &mut self,
+        message: &Message,
+        offer: Arc<SnapshotOffer>,
+    ) -> bool {
         let to = message.to;
         self.count_bulk(to, BULK_BYTES_PER_TICK);
         let Some(link) = self.links.get_mut(&to) else {
             return false;
         };
         let (id, index) = (offer.id, offer.index());
-        mail::sent(Fate::Sent, || letter(message)).call(to, Call::Snapshot(id));
-        let transfer = Transfer {
+        message_hooks::sent(MessageFate::Sent, || summarise_message(message))
+            .sent_as_rpc(to, PeerRpcId::Snapshot(id));
+        let transfer = SnapshotTransfer {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
             channel: link.main.channel.clone(),
@@ -359,46 +372,53 @@ impl Peers {
             }
             let complete = outcome.is_ok();
             // Fails only when the member has stopped.
-            let _ = events.send(Event::SnapshotSent { to, id, complete }).await;
+            let _ = events
+                .send(LoopEvent::SnapshotSent { to, id, complete })
+                .await;
         }));
         true
     }
 
     /// Aborts all snapshot transfers without sending events for them.
     pub(in crate::node) fn end_transfers(&mut self) {
-        self.links.values_mut().for_each(Link::end_transfer);
+        self.links.values_mut().for_each(PeerLink::end_transfer);
     }
 
-    /// Forwards proposals to `leader`, which may append them in `term` only. An [`Event::Refused`] follows for each
+    /// Forwards proposals to `leader`, which may append them in `term` only. An [`LoopEvent::NotAppended`] follows for each
     /// proposal that was definitely not appended. Every other outcome, including that of a lost response, is learned
     /// from the log.
-    pub(in crate::node) fn forward(&mut self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
+    pub(in crate::node) fn forward(
+        &mut self,
+        leader: u64,
+        term: u64,
+        proposals: Vec<OutgoingProposal>,
+    ) {
         let mut batch = Vec::new();
         let mut bytes = 0;
         for proposal in proposals {
             self.count_bulk(leader, proposal.entry.len());
             bytes += proposal.entry.len();
             if bytes > FRAME_BYTES_SOFT_MAX && !batch.is_empty() {
-                self.forward_together(leader, term, std::mem::take(&mut batch));
+                self.forward_batch(leader, term, std::mem::take(&mut batch));
                 bytes = proposal.entry.len();
             }
             batch.push(proposal);
         }
         if !batch.is_empty() {
-            self.forward_together(leader, term, batch);
+            self.forward_batch(leader, term, batch);
         }
     }
 
     /// Forwards `proposals` in one RPC, because one RPC each would cost more than the writes themselves.
-    fn forward_together(&self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
+    fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
         let Some(link) = self.links.get(&leader) else {
             return;
         };
         let mut client = PeerClient::new(link.main.channel.clone());
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
-        let fate = mail::fate(self.member_id, leader);
-        let mark = mail::sent(fate, || Letter {
+        let fate = message_hooks::fate(self.member_id, leader);
+        let message_id = message_hooks::sent(fate, || MessageInfo {
             from: self.member_id,
             to: leader,
             kind: "prop",
@@ -408,56 +428,59 @@ impl Peers {
             commit: 0,
         });
         if let Some(first) = proposals.first() {
-            mark.call(leader, Call::Proposal(first.request_id));
+            message_id.sent_as_rpc(leader, PeerRpcId::Proposal(first.request_id));
         }
         tokio::spawn(async move {
             match fate {
                 // An RPC is sent once and cannot be duplicated.
-                Fate::Sent | Fate::Twice(_) => {}
-                Fate::Lost => return,
-                Fate::Late(pause) => tokio::time::sleep(pause).await,
+                MessageFate::Sent | MessageFate::Twice(_) => {}
+                MessageFate::Lost => return,
+                MessageFate::Late(delay) => tokio::time::sleep(delay).await,
             }
-            let entries = proposals.iter().map(|it| it.entry.clone()).collect();
+            let entries = proposals
+                .iter()
+                .map(|queued| queued.entry.clone())
+                .collect();
             let mut request = tonic::Request::new(ForwardRequest {
                 cluster_id,
                 term,
                 entries,
             });
             // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
-            if let Some(last) = proposals.iter().map(|it| it.deadline).max() {
+            if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
                 request.set_timeout(last.saturating_duration_since(Instant::now()));
             }
-            let appended: Vec<Appended> = match client.propose(request).await {
+            let appended: Vec<AppendResult> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;
-                    entries.into_iter().map(Appended::from).collect()
+                    entries.into_iter().map(AppendResult::from).collect()
                 }
-                Err(status) if is_unsent(&status) => vec![Appended::No; proposals.len()],
+                Err(status) if is_unsent(&status) => vec![AppendResult::Dropped; proposals.len()],
                 Err(_) => return,
             };
             for (proposal, appended) in proposals.iter().zip(appended) {
-                let hindrance = match appended {
-                    Appended::Yes => continue,
-                    Appended::No => None,
-                    Appended::Hindered(hindrance) => Some(hindrance),
+                let rejection = match appended {
+                    AppendResult::Accepted => continue,
+                    AppendResult::Dropped => None,
+                    AppendResult::Rejected(rejection) => Some(rejection),
                 };
-                let refused = Event::Refused {
+                let event = LoopEvent::NotAppended {
                     request_id: proposal.request_id,
                     term,
-                    hindrance,
+                    rejection,
                 };
                 // Fails only when the member has stopped.
-                let _ = events.send(refused).await;
+                let _ = events.send(event).await;
             }
         });
     }
 }
 
-impl Link {
+impl PeerLink {
     /// Returns the mailbox for `message`. All messages use the main mailbox while the heartbeat connection is not up.
-    fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, Mark)> {
-        let is_usable = |outbox: &&Outbox| {
-            Lane::of_message(message) == Lane::Heartbeat
+    fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, ObservedMessageId)> {
+        let is_usable = |outbox: &&PeerOutbox| {
+            PeerLane::of_message(message) == PeerLane::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION
         };
         let heartbeats = self.heartbeats.as_ref().filter(is_usable);
@@ -465,12 +488,12 @@ impl Link {
     }
 
     /// Sends `message` after a delay, so that later messages overtake it. Used only in simulations.
-    fn send_later(&self, message: Message, mark: Mark, pause: Duration) {
+    fn send_later(&self, message: Message, message_id: ObservedMessageId, delay: Duration) {
         let mailbox = self.mailbox(&message).clone();
         tokio::spawn(async move {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
             // As with any message, a full mailbox drops it.
-            let _ = mailbox.try_send((message, mark));
+            let _ = mailbox.try_send((message, message_id));
         });
     }
 
@@ -481,7 +504,7 @@ impl Link {
     }
 }
 
-impl Drop for Link {
+impl Drop for PeerLink {
     fn drop(&mut self) {
         self.end_transfer();
     }

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_is_repeated_in_full_only_after_a_response_to_it() {
+    fn append_is_resent_in_full_only_after_a_response() {
         for (index, reject, is_response) in [
             (7, false, true),
             (8, false, true),

@@ -1,25 +1,25 @@
 //! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
-use super::lane::Lane;
+use super::lane::PeerLane;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
-use crate::mail::{self, Call};
+use crate::message_hooks::{self, PeerRpcId};
 use crate::metrics::MemberMetrics;
 use crate::node::View;
-use crate::node::conf_change::{Appended, conf_change};
+use crate::node::conf_change::{AppendResult, conf_change};
 use crate::node::digests::Digests;
-use crate::node::event::{Event, Forwarded};
-use crate::node::handle::Common;
-use crate::node::versions::{check_readable, handshake, needed};
+use crate::node::event::{ForwardedProposal, LoopEvent};
+use crate::node::handle::SharedNodeState;
+use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
 use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
-use crate::platform::{Sleep, Watched};
+use crate::platform::{Sleep, WatchedValue};
 use crate::state::Version;
-use crate::wire::{entry, shown_member};
+use crate::wire::{entry, member_record_to_pb};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
@@ -38,12 +38,12 @@ const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 pub(in crate::node) const REMOVED: &str = "the sender has been removed from the cluster";
 
 /// Prefix of the error message returned to a member of a different cluster.
-pub(in crate::node) const ANOTHER_CLUSTER: &str = "cluster ID mismatch";
+pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 
 /// Returns the error message that a member of cluster `want` sends to a member of cluster `got`.
-pub(in crate::node) fn another_cluster(got: u64, want: u64) -> String {
+pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     format!(
-        "{ANOTHER_CLUSTER}: got {got:x}, want {want:x}; who joins a running cluster starts with \
+        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; who joins a running cluster starts with \
          --initial-cluster-state existing, on an empty data directory"
     )
 }
@@ -51,15 +51,15 @@ pub(in crate::node) fn another_cluster(got: u64, want: u64) -> String {
 /// Server side of the `Peer` protocol. Clones serve the same member.
 #[derive(Clone)]
 pub struct PeerService {
-    member: Arc<Member>,
+    member: Arc<PeerServiceInner>,
 }
 
-struct Member {
+struct PeerServiceInner {
     cluster_id: u64,
     member_id: u64,
-    view: Watched<Arc<View>>,
+    view: WatchedValue<Arc<View>>,
     digests: Arc<Digests>,
-    events: mpsc::Sender<Event>,
+    events: mpsc::Sender<LoopEvent>,
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
@@ -68,12 +68,12 @@ struct Member {
 impl PeerService {
     pub(in crate::node) fn new(
         config: &Config,
-        view: Watched<Arc<View>>,
-        common: &Common,
-        events: mpsc::Sender<Event>,
+        view: WatchedValue<Arc<View>>,
+        common: &SharedNodeState,
+        events: mpsc::Sender<LoopEvent>,
     ) -> PeerService {
         PeerService {
-            member: Arc::new(Member {
+            member: Arc::new(PeerServiceInner {
                 cluster_id: config.cluster_id,
                 member_id: config.member_id,
                 view,
@@ -102,22 +102,22 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
-        let lane = Lane::of_stream(request.metadata());
+        let lane = PeerLane::of_stream(request.metadata());
         let mut frames = request.into_inner();
         // Dropping the sender ends the response stream.
-        let (answer, answers) = mpsc::channel(1);
+        let (response_sender, responses) = mpsc::channel(1);
         tokio::spawn(async move {
-            let ended = tokio::select! {
+            let result = tokio::select! {
                 biased;
-                ended = member.receive(&mut frames, lane.unwrap_or(Lane::Main)) => ended,
-                () = member.signal_progress(&answer), if lane.is_some() => Ok(()),
+                result = member.receive(&mut frames, lane.unwrap_or(PeerLane::Main)) => result,
+                () = member.signal_progress(&response_sender), if lane.is_some() => Ok(()),
             };
-            if let Err(reason) = ended {
-                let _ = answer.send(Err(reason)).await;
+            if let Err(reason) = result {
+                let _ = response_sender.send(Err(reason)).await;
             }
         });
-        let mut response = Response::new(ReceiverStream::new(answers));
-        handshake::introduce(self.member.version, response.metadata_mut());
+        let mut response = Response::new(ReceiverStream::new(responses));
+        handshake::attach_version(self.member.version, response.metadata_mut());
         Ok(response)
     }
 
@@ -135,19 +135,19 @@ impl Peer for PeerService {
         let mut accepted = Vec::with_capacity(entries.len());
         for entry in entries {
             let (answer, outcome) = oneshot::channel();
-            forwarded.push(self.member.proposal(term, entry, answer)?);
+            forwarded.push(self.member.validate_proposal(term, entry, answer)?);
             accepted.push(outcome);
         }
-        let event = Event::Forwarded(forwarded);
-        let is_taken = self.member.events.try_send(event).is_ok();
+        let event = LoopEvent::Forwarded(forwarded);
+        let is_queued = self.member.events.try_send(event).is_ok();
         let mut entries = Vec::with_capacity(accepted.len());
         for outcome in accepted {
-            let appended = if is_taken {
+            let appended = if is_queued {
                 let stopping = |_| Status::unavailable("the member is stopping");
                 // Do not report a definite rejection: a stopping member may already have appended the entry.
                 outcome.await.map_err(stopping)?
             } else {
-                Appended::No
+                AppendResult::Dropped
             };
             entries.push(appended.into());
         }
@@ -161,14 +161,14 @@ impl Peer for PeerService {
         let part = request.into_inner();
         self.member.check_cluster(part.cluster_id)?;
         self.member.check_sender(part.sender)?;
-        if let Some(sender) = self.member.metrics.peers.known(part.sender) {
+        if let Some(sender) = self.member.metrics.peers.get(part.sender) {
             sender
                 .received
                 .add(prost::Message::encoded_len(&part) as u64);
         }
-        let call = Call::Snapshot(part.snapshot_id);
+        let call = PeerRpcId::Snapshot(part.snapshot_id);
         let (answer, progress) = oneshot::channel();
-        let event = Event::SnapshotPart { part, answer };
+        let event = LoopEvent::SnapshotPart { part, answer };
         // If the queue is full, the sender retries.
         let sent = self.member.events.try_send(event);
         sent.map_err(|_| Status::unavailable("the member is busy or stopping"))?;
@@ -192,7 +192,7 @@ impl Peer for PeerService {
         Ok(Response::new(MembersResponse {
             cluster_id: self.member.cluster_id,
             members: members
-                .map(|(id, member)| shown_member(id, member))
+                .map(|(id, member)| member_record_to_pb(id, member))
                 .collect(),
         }))
     }
@@ -215,14 +215,14 @@ impl Peer for PeerService {
     }
 }
 
-impl Member {
+impl PeerServiceInner {
     /// Validates a proposal that a peer has forwarded. Rejects an entry that this member cannot decode.
-    fn proposal(
+    fn validate_proposal(
         &self,
         term: u64,
         entry: Bytes,
-        answer: oneshot::Sender<Appended>,
-    ) -> Result<Forwarded, Status> {
+        answer: oneshot::Sender<AppendResult>,
+    ) -> Result<ForwardedProposal, Status> {
         // An entry that cannot be decoded would stop every member once it is committed.
         let command = entry::decode(&entry);
         let command = command.and_then(|command| {
@@ -230,11 +230,11 @@ impl Member {
             Ok(command)
         });
         let command = command.map_err(|cause| Status::invalid_argument(cause.to_string()))?;
-        Call::Proposal(command.request_id).arrived(self.member_id);
-        Ok(Forwarded {
+        PeerRpcId::Proposal(command.request_id).arrived(self.member_id);
+        Ok(ForwardedProposal {
             term,
             is_conf_change: conf_change(&command.op).is_some(),
-            needs: needed(&self.view.get().state, &command, &entry),
+            required_version: required_cluster_version(&self.view.get().state, &command, &entry),
             entry,
             answer,
         })
@@ -244,8 +244,8 @@ impl Member {
         if cluster_id == self.cluster_id {
             return Ok(());
         }
-        let refusal = another_cluster(cluster_id, self.cluster_id);
-        Err(Status::failed_precondition(refusal))
+        let message = cluster_mismatch_message(cluster_id, self.cluster_id);
+        Err(Status::failed_precondition(message))
     }
 
     /// Rejects a peer whose version is older than the cluster version.
@@ -267,11 +267,11 @@ impl Member {
     }
 
     /// Passes the URL of a sender that is not in the local membership to the event loop.
-    fn meet(&self, id: u64, url: &str) {
+    fn report_unknown_peer(&self, id: u64, url: &str) {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
             // If the queue is full, the next frame repeats the URL.
-            let _ = self.events.try_send(Event::Met { id, url });
+            let _ = self.events.try_send(LoopEvent::PeerDiscovered { id, url });
         }
     }
 
@@ -288,29 +288,33 @@ impl Member {
     }
 
     /// Passes incoming frames to the event loop until the sender ends the stream.
-    async fn receive(&self, frames: &mut Streaming<RaftFrame>, lane: Lane) -> Result<(), Status> {
+    async fn receive(
+        &self,
+        frames: &mut Streaming<RaftFrame>,
+        lane: PeerLane,
+    ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
             self.check_cluster(frame.cluster_id)?;
             self.check_sender(frame.sender)?;
-            self.meet(frame.sender, &frame.sender_url);
+            self.report_unknown_peer(frame.sender, &frame.sender_url);
             // All frames of a stream come from the same member.
-            sender = sender.or_else(|| self.metrics.peers.known(frame.sender));
+            sender = sender.or_else(|| self.metrics.peers.get(frame.sender));
             if let Some(sender) = &sender {
                 let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
                 sender.received.add(bytes as u64);
             }
             let mut messages = Vec::with_capacity(frame.messages.len());
             for bytes in &frame.messages {
-                messages.extend(self.accept(bytes, frame.sender)?);
+                messages.extend(self.decode_message(bytes, frame.sender)?);
             }
-            let taken = self.events.try_send(Event::Messages(messages));
+            let queued = self.events.try_send(LoopEvent::Messages(messages));
             stream
                 .get_or_insert_with(|| {
-                    mail::Stream::newest(frame.sender, self.member_id, lane as u8)
+                    message_hooks::ObservedStream::newest(frame.sender, self.member_id, lane as u8)
                 })
-                .take(frame.messages.len(), taken.is_ok());
-            if let Err(mpsc::error::TrySendError::Closed(_)) = taken {
+                .take(frame.messages.len(), queued.is_ok());
+            if let Err(mpsc::error::TrySendError::Closed(_)) = queued {
                 return Err(Status::unavailable("the member is stopping"));
             }
             // A full queue drops the frame, as a network might. Raft retransmits.
@@ -319,10 +323,10 @@ impl Member {
     }
 
     /// Decodes a raft message. Returns `None` if it is not from `sender` or not addressed to this member.
-    fn accept(&self, bytes: &Bytes, sender: u64) -> Result<Option<Message>, Status> {
+    fn decode_message(&self, bytes: &Bytes, sender: u64) -> Result<Option<Message>, Status> {
         let message = Message::parse_from_carllerche_bytes(bytes)
             .map_err(|_| Status::invalid_argument("a raft message cannot be decoded"))?;
-        let is_meant = message.to == self.member_id && message.from == sender;
-        Ok(is_meant.then_some(message))
+        let is_addressed_correctly = message.to == self.member_id && message.from == sender;
+        Ok(is_addressed_correctly.then_some(message))
     }
 }

@@ -1,12 +1,12 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
-use super::lane::Lane;
+use super::connection_log::{PeerConnectionLog, error_chain};
+use super::lane::PeerLane;
 use super::service::REMOVED;
 use super::timeouts::PeerTimeouts;
-use super::trouble::{Trouble, cause};
-use crate::mail::{self, Mark};
+use crate::message_hooks::{self, ObservedMessageId};
 use crate::metrics::PeerMetrics;
-use crate::node::event::Event;
+use crate::node::event::LoopEvent;
 use crate::node::versions::handshake;
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
@@ -47,13 +47,13 @@ pub(super) struct PeerStream {
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
-    pub(super) lane: Lane,
+    pub(super) lane: PeerLane,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
-    pub(super) letters: mpsc::Receiver<(Message, Mark)>,
-    pub(super) events: mpsc::Sender<Event>,
+    pub(super) mailbox: mpsc::Receiver<(Message, ObservedMessageId)>,
+    pub(super) events: mpsc::Sender<LoopEvent>,
     pub(super) metrics: Arc<PeerMetrics>,
-    pub(super) stream: mail::Stream,
+    pub(super) stream: message_hooks::ObservedStream,
     pub(super) version: Version,
     pub(super) peer_version: Arc<AtomicU32>,
     pub(super) cluster_version: Arc<AtomicU32>,
@@ -61,19 +61,23 @@ pub(super) struct PeerStream {
 
 impl PeerStream {
     pub(super) async fn run(mut self) {
-        let mut trouble = Trouble::default();
+        let mut connection_log = PeerConnectionLog::default();
         // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
         // reachable.
-        let is_main = self.lane == Lane::Main;
+        let is_main = self.lane == PeerLane::Main;
         loop {
             match self.open().await {
-                Ok((frames, answers)) => {
-                    self.stream = mail::Stream::open(self.member_id, self.peer_id, self.lane as u8);
+                Ok((frames, responses)) => {
+                    self.stream = message_hooks::ObservedStream::open(
+                        self.member_id,
+                        self.peer_id,
+                        self.lane as u8,
+                    );
                     if is_main {
-                        trouble.connected(&self.peer_name);
+                        connection_log.connected(&self.peer_name);
                         self.metrics.set_connected(true);
                     }
-                    let ended = self.pump(frames, answers).await;
+                    let ended = self.pump(frames, responses).await;
                     self.peer_version.store(NO_VERSION, Ordering::Relaxed);
                     if is_main {
                         self.metrics.set_connected(false);
@@ -81,19 +85,19 @@ impl PeerStream {
                     match ended {
                         Some(Some(reason)) if reason.message() == REMOVED => {
                             // Fails only when the member has stopped.
-                            let _ = self.events.send(Event::Removed).await;
+                            let _ = self.events.send(LoopEvent::Removed).await;
                             return;
                         }
-                        Some(end) if is_main => trouble.ended(&self.peer_name, end.as_ref()),
+                        Some(end) if is_main => connection_log.ended(&self.peer_name, end.as_ref()),
                         Some(_) => {}
                         None => return,
                     }
                 }
-                Err(reason) if is_main => trouble.away(&self.peer_name, reason),
+                Err(reason) if is_main => connection_log.unreachable(&self.peer_name, reason),
                 Err(_) => {}
             }
             // Raft stops streaming to a member it cannot reach, and probes it instead.
-            let unreachable = Event::Unreachable(self.peer_id);
+            let unreachable = LoopEvent::Unreachable(self.peer_id);
             if is_main && self.events.send(unreachable).await.is_err() {
                 return;
             }
@@ -101,7 +105,7 @@ impl PeerStream {
             tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
             // The queued messages are stale by now. Raft resends those that still matter.
             loop {
-                match self.letters.try_recv() {
+                match self.mailbox.try_recv() {
                     Ok(_) => self.metrics.lost.add(1),
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => return,
@@ -115,7 +119,7 @@ impl PeerStream {
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         let mut client = PeerClient::new(self.channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
-        handshake::introduce(self.version, request.metadata_mut());
+        handshake::attach_version(self.version, request.metadata_mut());
         if self.timeouts.counts_progress {
             self.lane.announce(request.metadata_mut());
         }
@@ -124,16 +128,16 @@ impl PeerStream {
             Ok(Ok(response)) => {
                 let version = handshake::version_of(response.metadata());
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
-                handshake::admit(version, cluster).map_err(|refusal| cause(&refusal))?;
+                handshake::admit(version, cluster).map_err(|rejection| error_chain(&rejection))?;
                 self.peer_version.store(version.number(), Ordering::Relaxed);
                 Ok((frames, response.into_inner()))
             }
             Ok(Err(status)) => {
-                if let Some(cluster) = handshake::too_high(self.version, &status) {
+                if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
                     // Fails only when the member has stopped.
-                    let _ = self.events.send(Event::Outdated(cluster)).await;
+                    let _ = self.events.send(LoopEvent::Outdated(cluster)).await;
                 }
-                Err(cause(&status))
+                Err(error_chain(&status))
             }
             Err(_) => Err("no answer in time".to_owned()),
         }
@@ -144,20 +148,20 @@ impl PeerStream {
     async fn pump(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
-        mut answers: Streaming<RaftFrame>,
+        mut responses: Streaming<RaftFrame>,
     ) -> Option<Option<Status>> {
         loop {
             let first = tokio::select! {
                 biased;
-                end = end_of(&mut answers) => return Some(end),
-                first = self.letters.recv() => first?,
+                end = end_of(&mut responses) => return Some(end),
+                first = self.mailbox.recv() => first?,
             };
             let frame = self.frame(first);
             let messages = frame.messages.len();
             let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
             let end = tokio::select! {
                 biased;
-                end = end_of(&mut answers) => Some(end),
+                end = end_of(&mut responses) => Some(end),
                 sent = frames.send(frame) => sent.is_err().then_some(None),
             };
             if end.is_some() {
@@ -169,15 +173,15 @@ impl PeerStream {
     }
 
     /// Builds one frame from `first` and as many queued messages as the limits allow.
-    fn frame(&mut self, (first, mark): (Message, Mark)) -> RaftFrame {
-        self.stream.put(mark);
+    fn frame(&mut self, (first, message_id): (Message, ObservedMessageId)) -> RaftFrame {
+        self.stream.put(message_id);
         let mut messages = vec![encode(&first)];
         let mut bytes = messages[0].len();
         while messages.len() < FRAME_MESSAGES_MAX
             && bytes < FRAME_BYTES_SOFT_MAX
-            && let Ok((next, mark)) = self.letters.try_recv()
+            && let Ok((next, message_id)) = self.mailbox.try_recv()
         {
-            self.stream.put(mark);
+            self.stream.put(message_id);
             let message = encode(&next);
             bytes += message.len();
             messages.push(message);
@@ -192,9 +196,9 @@ impl PeerStream {
 }
 
 /// Waits for the end of a response stream, and returns its error. Its frames are empty and only keep the connection alive.
-async fn end_of(answers: &mut Streaming<RaftFrame>) -> Option<Status> {
+async fn end_of(responses: &mut Streaming<RaftFrame>) -> Option<Status> {
     loop {
-        match answers.message().await {
+        match responses.message().await {
             Ok(Some(_)) => {}
             end => return end.err(),
         }

@@ -40,8 +40,8 @@ pub(crate) struct PeerTimeouts {
 
 impl PeerTimeouts {
     pub(crate) fn new(config: &Config) -> PeerTimeouts {
-        let is_fixed = planted(Bug::FixedPeerTimeouts);
-        let election = if is_fixed {
+        let planted_fixed_timeouts = planted(Bug::FixedPeerTimeouts);
+        let election = if planted_fixed_timeouts {
             Duration::ZERO
         } else {
             config.election
@@ -51,7 +51,7 @@ impl PeerTimeouts {
             connect: TIMEOUT_MIN.max(2 * election),
             first_response: TIMEOUT_MIN.max(3 * election),
             election_ticks: ELECTION_TICKS_MIN.max(u32::try_from(ticks).unwrap_or(u32::MAX)),
-            counts_progress: !is_fixed,
+            counts_progress: !planted_fixed_timeouts,
             keepalive: Keepalive {
                 interval: PEER_KEEPALIVE.interval.max(election / 2),
                 timeout: PEER_KEEPALIVE.timeout.max(election),

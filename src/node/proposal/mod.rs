@@ -5,11 +5,11 @@
 //! be. Resending is safe only then, or after a definite rejection. A sent proposal whose outcome is unknown is not
 //! resent.
 
-pub(in crate::node) mod errand;
-pub(in crate::node) mod stage;
+pub(in crate::node) mod internal;
+pub(in crate::node) mod send_state;
 
-use crate::node::conf_change::Hindrance;
-use crate::node::proposal::stage::Stage;
+use crate::node::conf_change::ProposalRejection;
+use crate::node::proposal::send_state::ProposalSendState;
 use crate::state::{ApplyError, Response, Version};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -35,7 +35,7 @@ impl RequestIds {
 
 /// Log position and result of an applied proposal.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Outcome {
+pub struct ProposalOutcome {
     /// Log index of the entry.
     pub index: u64,
     /// The entry's term.
@@ -47,7 +47,7 @@ pub struct Outcome {
 }
 
 /// Reply to a proposer: the outcome of the applied entry, or the reason why it was not appended.
-pub(in crate::node) type Answer = Result<Outcome, Hindrance>;
+pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejection>;
 
 /// A proposal from a client call or from the member itself, as submitted to the event loop.
 pub(in crate::node) struct Proposal {
@@ -56,23 +56,23 @@ pub(in crate::node) struct Proposal {
     /// Whether the entry is a raft configuration change.
     pub(in crate::node) is_conf_change: bool,
     /// Minimum cluster version that the entry requires.
-    pub(in crate::node) needs: Version,
+    pub(in crate::node) required_version: Version,
     /// Time at which the caller stops waiting.
     pub(in crate::node) deadline: Instant,
-    pub(in crate::node) stage: Arc<Stage>,
-    pub(in crate::node) answer: oneshot::Sender<Answer>,
+    pub(in crate::node) stage: Arc<ProposalSendState>,
+    pub(in crate::node) answer: oneshot::Sender<ProposalReply>,
 }
 
 /// A proposal that is ready to be appended or forwarded to the leader.
-pub(in crate::node) struct Outgoing {
+pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
     pub(in crate::node) is_conf_change: bool,
-    pub(in crate::node) needs: Version,
+    pub(in crate::node) required_version: Version,
     pub(in crate::node) deadline: Instant,
 }
 
-struct Waiting {
+struct WaitingProposal {
     proposal: Proposal,
     /// Term in which the proposal was sent; `None` if no sent copy can still be applied.
     sent_in: Option<u64>,
@@ -80,20 +80,20 @@ struct Waiting {
 
 /// All unanswered proposals of this member.
 #[derive(Default)]
-pub(in crate::node) struct Proposals {
-    waiting: BTreeMap<u64, Waiting>,
+pub(in crate::node) struct ProposalTracker {
+    waiting: BTreeMap<u64, WaitingProposal>,
     /// Request ids to send as soon as there is a leader.
     unsent: VecDeque<u64>,
     /// Request ids that the leader dropped. They are resent later, because an immediate retry would be dropped too.
-    refused: Vec<u64>,
+    dropped: Vec<u64>,
 }
 
-impl Proposals {
+impl ProposalTracker {
     pub(in crate::node) fn add(&mut self, proposal: Proposal) {
         self.unsent.push_back(proposal.request_id);
         self.waiting.insert(
             proposal.request_id,
-            Waiting {
+            WaitingProposal {
                 proposal,
                 sent_in: None,
             },
@@ -101,7 +101,7 @@ impl Proposals {
     }
 
     /// Returns all unsent proposals and marks them as sent in `term`.
-    pub(in crate::node) fn send(&mut self, term: u64) -> Vec<Outgoing> {
+    pub(in crate::node) fn send(&mut self, term: u64) -> Vec<OutgoingProposal> {
         let mut outgoing = Vec::with_capacity(self.unsent.len());
         for request_id in self.unsent.drain(..) {
             let Some(waiting) = self.waiting.get_mut(&request_id) else {
@@ -110,11 +110,11 @@ impl Proposals {
             if waiting.proposal.stage.send() {
                 waiting.sent_in = Some(term);
                 let proposal = &waiting.proposal;
-                outgoing.push(Outgoing {
+                outgoing.push(OutgoingProposal {
                     request_id,
                     entry: proposal.entry.clone(),
                     is_conf_change: proposal.is_conf_change,
-                    needs: proposal.needs,
+                    required_version: proposal.required_version,
                     deadline: proposal.deadline,
                 });
             } else {
@@ -125,28 +125,28 @@ impl Proposals {
     }
 
     /// Records that a proposal sent in `term` was definitely not appended, so that it can be retried.
-    pub(in crate::node) fn refused(&mut self, request_id: u64, term: u64) {
+    pub(in crate::node) fn mark_dropped(&mut self, request_id: u64, term: u64) {
         // A rejection from an earlier term does not apply to a copy that was sent later.
         if let Some(waiting) = self.waiting.get_mut(&request_id)
             && waiting.sent_in == Some(term)
         {
             waiting.sent_in = None;
-            waiting.proposal.stage.give_back();
-            self.refused.push(request_id);
+            waiting.proposal.stage.mark_retryable();
+            self.dropped.push(request_id);
         }
     }
 
     /// Fails a proposal that was not appended and reports the reason to its caller, without a retry.
-    pub(in crate::node) fn hindered(&mut self, request_id: u64, hindrance: Hindrance) {
+    pub(in crate::node) fn reject(&mut self, request_id: u64, rejection: ProposalRejection) {
         if let Some(waiting) = self.waiting.remove(&request_id) {
             // The caller may have timed out.
-            let _ = waiting.proposal.answer.send(Err(hindrance));
+            let _ = waiting.proposal.answer.send(Err(rejection));
         }
     }
 
     /// Queues the dropped proposals for another attempt, after a leader change or some delay.
-    pub(in crate::node) fn try_refused_again(&mut self) {
-        self.unsent.extend(self.refused.drain(..));
+    pub(in crate::node) fn retry_dropped(&mut self) {
+        self.unsent.extend(self.dropped.drain(..));
     }
 
     /// Queues the proposals sent before `term` for resending. Called when the first entry of `term` is applied, after
@@ -155,7 +155,7 @@ impl Proposals {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {
                 waiting.sent_in = None;
-                waiting.proposal.stage.give_back();
+                waiting.proposal.stage.mark_retryable();
                 self.unsent.push_back(*request_id);
             }
         }
@@ -163,10 +163,10 @@ impl Proposals {
 
     /// Fails all sent proposals with an unknown outcome after a snapshot install. Their entries may be covered by the
     /// snapshot, follow it, or be lost.
-    pub(in crate::node) fn overtaken(&mut self) {
+    pub(in crate::node) fn fail_sent_after_snapshot(&mut self) {
         self.waiting.retain(|_, waiting| {
             if waiting.sent_in.is_some() {
-                waiting.proposal.stage.overtake();
+                waiting.proposal.stage.mark_outcome_unknown();
             }
             waiting.sent_in.is_none()
         });
@@ -178,7 +178,10 @@ impl Proposals {
     }
 
     /// Removes the applied proposal `request_id` and returns its reply channel, if it was waiting here.
-    pub(in crate::node) fn applied(&mut self, request_id: u64) -> Option<oneshot::Sender<Answer>> {
+    pub(in crate::node) fn applied(
+        &mut self,
+        request_id: u64,
+    ) -> Option<oneshot::Sender<ProposalReply>> {
         Some(self.waiting.remove(&request_id)?.proposal.answer)
     }
 
@@ -193,11 +196,11 @@ impl Proposals {
 mod tests {
     use super::*;
 
-    fn add(proposals: &mut Proposals, request_id: u64) -> oneshot::Receiver<Answer> {
+    fn add(proposals: &mut ProposalTracker, request_id: u64) -> oneshot::Receiver<ProposalReply> {
         let (answer, outcome) = oneshot::channel();
         proposals.add(Proposal {
             is_conf_change: false,
-            needs: Version::OLDEST,
+            required_version: Version::OLDEST,
             request_id,
             entry: Bytes::new(),
             deadline: Instant::now(),
@@ -207,7 +210,7 @@ mod tests {
         outcome
     }
 
-    fn sent(proposals: &mut Proposals, term: u64) -> Vec<u64> {
+    fn sent(proposals: &mut ProposalTracker, term: u64) -> Vec<u64> {
         proposals
             .send(term)
             .into_iter()
@@ -216,18 +219,18 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_sent_once_in_a_term() {
-        let mut proposals = Proposals::default();
+    fn proposal_is_sent_only_once_per_term() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         proposals.term_began(2);
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);
     }
 
     #[test]
-    fn a_later_term_sends_it_again() {
-        let mut proposals = Proposals::default();
+    fn proposal_is_resent_in_a_later_term() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
         proposals.term_began(3);
@@ -235,49 +238,49 @@ mod tests {
     }
 
     #[test]
-    fn a_late_refusal_does_not_send_it_twice_in_the_later_term() {
-        let mut proposals = Proposals::default();
+    fn late_rejection_does_not_cause_a_duplicate_in_the_later_term() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
         proposals.term_began(3);
         assert_eq!(sent(&mut proposals, 3), [7]);
-        proposals.refused(7, 2);
-        proposals.try_refused_again();
+        proposals.mark_dropped(7, 2);
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 3), [0_u64; 0]);
     }
 
     #[test]
-    fn a_refused_proposal_waits_until_it_may_be_tried_again() {
-        let mut proposals = Proposals::default();
+    fn dropped_proposal_is_not_resent_until_retried() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
-        proposals.refused(7, 2);
+        proposals.mark_dropped(7, 2);
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 2), [7]);
     }
 
     #[test]
-    fn a_snapshot_ends_the_wait_for_what_was_sent_and_leaves_what_was_not() {
-        let mut proposals = Proposals::default();
+    fn snapshot_fails_sent_proposals_and_keeps_unsent_ones() {
+        let mut proposals = ProposalTracker::default();
         let mut sent_before = add(&mut proposals, 7);
         let _refused = add(&mut proposals, 8);
         assert_eq!(sent(&mut proposals, 2), [7, 8]);
-        proposals.refused(8, 2);
+        proposals.mark_dropped(8, 2);
         let _waiting = add(&mut proposals, 9);
-        proposals.overtaken();
+        proposals.fail_sent_after_snapshot();
         assert_eq!(
             sent_before.try_recv(),
             Err(oneshot::error::TryRecvError::Closed)
         );
         proposals.term_began(3);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 3), [9, 8]);
     }
 
     #[test]
-    fn a_caller_that_is_gone_is_forgotten() {
-        let mut proposals = Proposals::default();
+    fn proposal_of_a_dropped_caller_is_pruned() {
+        let mut proposals = ProposalTracker::default();
         drop(add(&mut proposals, 7));
         proposals.prune();
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);

@@ -4,7 +4,7 @@
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_from_pb};
-use crate::storage::{Storage, StorageError, Tables};
+use crate::storage::{Storage, StorageError, WriteTables};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
@@ -14,7 +14,7 @@ const IDLE_TICKS_MAX: u32 = 100;
 
 /// State of the receiving member at the time a snapshot part arrives.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Standing {
+pub(in crate::node) struct SnapshotReceiverState {
     /// Current raft term.
     pub(in crate::node) term: u64,
     /// Last applied index.
@@ -27,49 +27,49 @@ pub(in crate::node) struct Standing {
 
 /// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
-pub(in crate::node) struct Taken {
+pub(in crate::node) struct SnapshotPartResult {
     /// Response to the sender.
     pub(in crate::node) progress: pb::SnapshotProgress,
     /// The snapshot message to pass to raft, set once all parts are staged.
     pub(in crate::node) complete: Option<Message>,
 }
 
-impl Taken {
-    fn next(next: u64) -> Taken {
+impl SnapshotPartResult {
+    fn next(next: u64) -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             next,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 
-    fn not_needed() -> Taken {
+    fn not_needed() -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             complete: true,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 
-    fn refused() -> Taken {
+    fn refused() -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             refused: true,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 }
 
-struct Staged {
+struct StagedSnapshot {
     sender: u64,
     id: u64,
     /// The snapshot message to pass to raft once all parts are staged.
@@ -84,15 +84,15 @@ struct Staged {
 }
 
 /// Receives and stages snapshots, at most one at a time.
-pub(in crate::node) struct Inbox {
+pub(in crate::node) struct SnapshotInbox {
     member_id: u64,
-    staged: Option<Staged>,
+    staged: Option<StagedSnapshot>,
 }
 
-impl Inbox {
+impl SnapshotInbox {
     /// Creates an empty inbox.
-    pub(in crate::node) fn new(member_id: u64) -> Inbox {
-        Inbox {
+    pub(in crate::node) fn new(member_id: u64) -> SnapshotInbox {
+        SnapshotInbox {
             member_id,
             staged: None,
         }
@@ -102,35 +102,35 @@ impl Inbox {
     ///
     /// # Errors
     /// Returns a [`StorageError`] if this member's store fails. An invalid part is reported in the response instead.
-    pub(in crate::node) fn take(
+    pub(in crate::node) fn receive(
         &mut self,
         part: pb::SnapshotPart,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<Taken, StorageError> {
-        if standing.installing {
-            return Ok(Taken::refused());
+    ) -> Result<SnapshotPartResult, StorageError> {
+        if receiver.installing {
+            return Ok(SnapshotPartResult::refused());
         }
         if part.number == 0 {
-            return self.announced(&part, standing, storage);
+            return self.receive_announcement(&part, receiver, storage);
         }
         let staged = self.staged.as_mut();
         let Some(staged) = staged.filter(|staged| {
             (staged.sender, staged.id) == (part.sender, part.snapshot_id)
-                && staged.message.term >= standing.term
+                && staged.message.term >= receiver.term
         }) else {
-            return Ok(Taken::refused());
+            return Ok(SnapshotPartResult::refused());
         };
         staged.idle_ticks = 0;
         if part.number != staged.next {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         let (last, sum) = (part.last, part.checksum);
         let Some(rows) = rows_from_pb(part.rows) else {
-            return Ok(Taken::refused());
+            return Ok(SnapshotPartResult::refused());
         };
         if checksum(staged.checksum, &rows) != sum {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         match change(storage, |tables| tables.stage(&rows)) {
             Ok(()) => {}
@@ -138,63 +138,64 @@ impl Inbox {
             Err(refused @ StorageError::NotARow) => {
                 tracing::warn!(reason = %refused, "a snapshot is refused");
                 self.discard(storage)?;
-                return Ok(Taken::refused());
+                return Ok(SnapshotPartResult::refused());
             }
             Err(failure) => return Err(failure),
         }
         staged.next += 1;
         staged.checksum = sum;
         if !last {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
-        Ok(Taken {
+        Ok(SnapshotPartResult {
             complete: Some(staged.message.clone()),
-            ..Taken::not_needed()
+            ..SnapshotPartResult::not_needed()
         })
     }
 
-    fn announced(
+    fn receive_announcement(
         &mut self,
         part: &pb::SnapshotPart,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<Taken, StorageError> {
-        let Some(message) = self.message(part) else {
-            return Ok(Taken::refused());
+    ) -> Result<SnapshotPartResult, StorageError> {
+        let Some(message) = self.decode_message(part) else {
+            return Ok(SnapshotPartResult::refused());
         };
         let index = message.get_snapshot().get_metadata().index;
-        if message.term < standing.term {
-            return Ok(Taken::refused());
+        if message.term < receiver.term {
+            return Ok(SnapshotPartResult::refused());
         }
-        if index <= standing.applied {
-            return Ok(Taken::not_needed());
+        if index <= receiver.applied {
+            return Ok(SnapshotPartResult::not_needed());
         }
-        let same =
-            |staged: &&mut Staged| (staged.sender, staged.id) == (part.sender, part.snapshot_id);
+        let same = |staged: &&mut StagedSnapshot| {
+            (staged.sender, staged.id) == (part.sender, part.snapshot_id)
+        };
         if let Some(staged) = self.staged.as_mut().filter(same) {
             staged.message = message;
             staged.idle_ticks = 0;
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         change(storage, |tables| tables.begin_staging())?;
-        self.staged = Some(Staged {
+        self.staged = Some(StagedSnapshot {
             sender: part.sender,
             id: part.snapshot_id,
             message,
             next: 1,
             checksum: CHECKSUM_START,
             idle_ticks: 0,
-            began: standing.now,
+            began: receiver.now,
         });
-        Ok(Taken::next(1))
+        Ok(SnapshotPartResult::next(1))
     }
 
     /// Decodes and validates the raft message in a snapshot announcement.
-    fn message(&self, part: &pb::SnapshotPart) -> Option<Message> {
+    fn decode_message(&self, part: &pb::SnapshotPart) -> Option<Message> {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
         let members = snapshot.get_metadata().get_conf_state();
-        let is_sound = message.get_msg_type() == MessageType::MsgSnapshot
+        let is_valid = message.get_msg_type() == MessageType::MsgSnapshot
             && message.to == self.member_id
             && message.from == part.sender
             && message.from != self.member_id
@@ -202,7 +203,7 @@ impl Inbox {
             && snapshot.get_metadata().term <= message.term
             && (members.voters.contains(&self.member_id)
                 || members.learners.contains(&self.member_id));
-        is_sound.then_some(message)
+        is_valid.then_some(message)
     }
 
     /// Whether the staged snapshot is the one that `snapshot` describes.
@@ -251,7 +252,7 @@ impl Inbox {
     /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn tick(
         &mut self,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
     ) -> Result<(), StorageError> {
         let Some(staged) = &mut self.staged else {
@@ -259,8 +260,8 @@ impl Inbox {
         };
         staged.idle_ticks += 1;
         let index = staged.message.get_snapshot().get_metadata().index;
-        let is_idle = staged.idle_ticks > IDLE_TICKS_MAX || index <= standing.applied;
-        if is_idle && !standing.installing {
+        let is_idle = staged.idle_ticks > IDLE_TICKS_MAX || index <= receiver.applied;
+        if is_idle && !receiver.installing {
             self.discard(storage)?;
         }
         Ok(())
@@ -269,7 +270,7 @@ impl Inbox {
 
 fn change(
     storage: &Storage,
-    change: impl FnOnce(&mut Tables<'_>) -> Result<(), StorageError>,
+    change: impl FnOnce(&mut WriteTables<'_>) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
-    blocking(|| storage.change(change))
+    blocking(|| storage.write_deferred(change))
 }

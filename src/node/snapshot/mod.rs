@@ -3,6 +3,6 @@
 
 pub(in crate::node) mod inbox;
 pub(in crate::node) mod offers;
-pub(in crate::node) mod remains;
+pub(in crate::node) mod offline_backup;
 pub(in crate::node) mod restore;
 pub(in crate::node) mod sender;

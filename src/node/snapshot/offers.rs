@@ -5,7 +5,7 @@
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_to_pb};
-use crate::storage::{Place, Snapshot, Storage, StorageError};
+use crate::storage::{Snapshot, SnapshotCursor, Storage, StorageError};
 use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,22 +15,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 const IDLE_ELECTIONS_MAX: u32 = 10;
 
 /// A snapshot offered to followers, with the boundaries of the parts read so far.
-pub(in crate::node) struct Offer {
+pub(in crate::node) struct SnapshotOffer {
     /// Id of the offer, unique on this member across restarts.
     pub(in crate::node) id: u64,
     snapshot: Snapshot,
     part_bytes: usize,
     /// Start position of each part reached so far, with the checksum of all parts before it.
-    parts: Mutex<Vec<(Place, u64)>>,
+    parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
-impl Offer {
-    fn new(id: u64, snapshot: Snapshot, part_bytes: usize) -> Offer {
-        Offer {
+impl SnapshotOffer {
+    fn new(id: u64, snapshot: Snapshot, part_bytes: usize) -> SnapshotOffer {
+        SnapshotOffer {
             id,
             snapshot,
             part_bytes,
-            parts: Mutex::new(vec![(Place::START, CHECKSUM_START)]),
+            parts: Mutex::new(vec![(SnapshotCursor::START, CHECKSUM_START)]),
         }
     }
 
@@ -40,7 +40,7 @@ impl Offer {
     }
 
     /// Whether `member` is in the snapshot's configuration. A member that was added later cannot use the snapshot.
-    fn knows(&self, member: u64) -> bool {
+    fn includes_member(&self, member: u64) -> bool {
         let members = &self.snapshot.conf_state;
         members.voters.contains(&member) || members.learners.contains(&member)
     }
@@ -68,13 +68,13 @@ impl Offer {
         let at = number
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
-        let Some((at, (place, before))) =
+        let Some((at, (position, previous_checksum))) =
             at.and_then(|at| Some((at, self.parts().get(at)?.clone())))
         else {
             return Ok(None);
         };
-        let (rows, next) = self.snapshot.rows(&place, self.part_bytes)?;
-        let checksum = checksum(before, &rows);
+        let (rows, next) = self.snapshot.rows(&position, self.part_bytes)?;
+        let checksum = checksum(previous_checksum, &rows);
         let last = next.is_none();
         if let Some(next) = next {
             let mut parts = self.parts();
@@ -92,30 +92,30 @@ impl Offer {
         }))
     }
 
-    fn parts(&self) -> std::sync::MutexGuard<'_, Vec<(Place, u64)>> {
+    fn parts(&self) -> std::sync::MutexGuard<'_, Vec<(SnapshotCursor, u64)>> {
         // Poisoning is ignored: every update is a single push.
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-struct Held {
-    offer: Arc<Offer>,
+struct HeldOffer {
+    offer: Arc<SnapshotOffer>,
     /// Whether a transfer is under way.
     sending: bool,
     idle_ticks: u32,
 }
 
 /// The leader's current snapshot offers, by receiver. Several receivers may share one offer.
-pub(in crate::node) struct Offers {
+pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
-    held: BTreeMap<u64, Held>,
+    held: BTreeMap<u64, HeldOffer>,
 }
 
-impl Offers {
+impl SnapshotOffers {
     /// Creates an empty set of offers. `boot_nonce` is a random number that differs for each start.
-    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> Offers {
-        Offers {
+    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> SnapshotOffers {
+        SnapshotOffers {
             next_id: boot_nonce,
             part_bytes,
             held: BTreeMap::new(),
@@ -135,16 +135,18 @@ impl Offers {
     ) -> Result<eraftpb::Snapshot, StorageError> {
         let own = self.held.get(&to).into_iter();
         let mut held = own.chain(self.held.values()).map(|held| &held.offer);
-        let offer = match held.find(|offer| offer.index() + 1 >= first_index && offer.knows(to)) {
+        let offer = match held
+            .find(|offer| offer.index() + 1 >= first_index && offer.includes_member(to))
+        {
             Some(offer) => Arc::clone(offer),
             None => {
                 let id = self.next_id;
                 self.next_id = id.wrapping_add(1);
-                Arc::new(Offer::new(id, storage.snapshot()?, self.part_bytes))
+                Arc::new(SnapshotOffer::new(id, storage.snapshot()?, self.part_bytes))
             }
         };
         let announcement = offer.announcement();
-        let held = Held {
+        let held = HeldOffer {
             offer,
             sending: false,
             idle_ticks: 0,
@@ -154,7 +156,7 @@ impl Offers {
     }
 
     /// Returns the offer announced to member `to` and marks it as being sent.
-    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<Offer>> {
+    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<SnapshotOffer>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
         Some(Arc::clone(&held.offer))

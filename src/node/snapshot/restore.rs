@@ -2,7 +2,7 @@
 
 use crate::config::Member;
 use crate::node::failure::MemberError;
-use crate::node::opening::{first_members, open_as};
+use crate::node::open_store::{initial_members, open_as};
 use crate::platform::{Disk, blocking};
 use crate::state::Version;
 use crate::storage::BackupFile;
@@ -30,7 +30,7 @@ pub async fn restore(
     disk: &Disk,
     backup: BackupFile<impl Read + Seek + Send>,
 ) -> Result<(), MemberError> {
-    let members = first_members(&new.members, new.secured);
+    let members = initial_members(&new.members, new.secured);
     let ids = (new.cluster_id, new.member_id);
     let opened = open_as(ids, (&members, Version::OLDEST), true, disk).await;
     let (storage, loaded, _) = opened?;

@@ -3,12 +3,12 @@
 //! one.
 
 use crate::metrics::PeerMetrics;
-use crate::node::snapshot::offers::Offer;
+use crate::node::snapshot::offers::SnapshotOffer;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
 use crate::storage::StorageError;
-use crate::window::{self, Window};
+use crate::window::{self, DelayWindow};
 use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
@@ -32,18 +32,18 @@ pub(in crate::node) enum TransferError {
 }
 
 /// One transfer of a snapshot to a peer.
-pub(in crate::node) struct Transfer {
+pub(in crate::node) struct SnapshotTransfer {
     pub(in crate::node) cluster_id: u64,
     pub(in crate::node) member_id: u64,
     pub(in crate::node) channel: Channel,
     /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
-    pub(in crate::node) offer: Arc<Offer>,
+    pub(in crate::node) offer: Arc<SnapshotOffer>,
     /// Metrics of the receiving peer.
     pub(in crate::node) metrics: Arc<PeerMetrics>,
 }
 
-impl Transfer {
+impl SnapshotTransfer {
     /// Sends parts until the receiver has the whole snapshot or no longer needs it.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl Transfer {
                 return Err(TransferError::NoProgress);
             }
             number = progress.next;
-            window::pass(Window::SnapshotPartToNext, self.member_id).await;
+            window::pass(DelayWindow::SnapshotPartToNext, self.member_id).await;
         }
     }
 

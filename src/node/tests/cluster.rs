@@ -1,10 +1,14 @@
 //! Test harness: a simulated cluster with fault injection, and an observer that checks that all members apply the same
 //! entries.
 
-use crate::config::{Age, COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL};
-use crate::node::{Compaction, Member, MemberError, Node, NodeError, Outcome, View};
-use crate::observer::{Observed, Observer};
-use crate::platform::{Clock, Disk, ServeOptions, SimDisk, Watched, bind, serve, watched};
+use crate::config::{
+    COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL, VersionConfig,
+};
+use crate::node::{
+    AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, RunningMember, View,
+};
+use crate::observer::{ObservedEvent, Observer};
+use crate::platform::{Clock, Disk, ServeOptions, SimDisk, WatchedValue, bind, serve, watched};
 use crate::state::{Caller, Command, Op, Put, Range, RawRange, Version};
 use bytes::Bytes;
 use madsim::net::NetSim;
@@ -21,10 +25,10 @@ pub(super) const SNAPSHOT_COUNT: u64 = 40;
 pub(super) const ELECTION: Duration = Duration::from_secs(1);
 
 /// Maximum time that a healthy or healed cluster may take for any operation.
-pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Runs `story` in a simulation whose network drops the fraction `loss` of all packets.
-pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, story: F) -> T
+/// Runs `test` in a simulation whose network drops the fraction `loss` of all packets.
+pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, test: F) -> T
 where
     T: Send + 'static,
     F: FnOnce() -> Fut + Send + 'static,
@@ -33,23 +37,23 @@ where
     let mut config = madsim::Config::default();
     config.net.packet_loss_rate = loss;
     config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(10);
-    crate::platform::simulate(seed, config, None, story)
+    crate::platform::simulate(seed, config, None, test)
 }
 
 /// Observer shared by all members. It asserts that they reach the same state at each index and apply each request only
 /// once.
 #[derive(Default)]
-pub(super) struct Witness(Mutex<Seen>);
+pub(super) struct ConsistencyObserver(Mutex<AppliedHistory>);
 
 #[derive(Default)]
-struct Seen {
+struct AppliedHistory {
     digests: BTreeMap<u64, u64>,
     indexes: BTreeMap<u64, u64>,
     installed: u64,
     may_differ: bool,
 }
 
-impl Witness {
+impl ConsistencyObserver {
     /// Returns the number of snapshots installed so far.
     pub(super) fn installed(&self) -> u64 {
         self.0.lock().unwrap().installed
@@ -66,32 +70,32 @@ impl Witness {
     }
 }
 
-impl Observer for Witness {
-    fn observe(&self, event: Observed<'_>) {
-        if let Observed::Compared { index, equal } = event {
+impl Observer for ConsistencyObserver {
+    fn observe(&self, event: ObservedEvent<'_>) {
+        if let ObservedEvent::Compared { index, equal } = event {
             assert!(equal, "what is derived at index {index} is stale");
         }
-        if let Observed::Installed { meta } = event {
-            let mut seen = self.0.lock().unwrap();
-            seen.installed += 1;
+        if let ObservedEvent::Installed { meta } = event {
+            let mut history = self.0.lock().unwrap();
+            history.installed += 1;
             let index = meta.applied_index;
-            let digest = seen.digests.get(&index);
+            let digest = history.digests.get(&index);
             assert_eq!(digest, Some(&meta.digest), "the snapshot of index {index}");
         }
-        if let Observed::Applied {
+        if let ObservedEvent::Applied {
             command,
             applied,
             meta,
             ..
         } = event
         {
-            let mut seen = self.0.lock().unwrap();
+            let mut history = self.0.lock().unwrap();
             let index = applied.index;
-            let digest = *seen.digests.entry(index).or_insert(meta.digest);
-            let agree = digest == meta.digest || seen.may_differ;
+            let digest = *history.digests.entry(index).or_insert(meta.digest);
+            let agree = digest == meta.digest || history.may_differ;
             assert!(agree, "members disagree about entry {index}");
             if let Some(command) = command {
-                let at = *seen.indexes.entry(command.request_id).or_insert(index);
+                let at = *history.indexes.entry(command.request_id).or_insert(index);
                 assert_eq!(
                     at, index,
                     "request {} was applied twice",
@@ -104,24 +108,24 @@ impl Observer for Witness {
 
 /// Handles and exit error of a member's current run. Reset on every crash.
 #[derive(Default)]
-pub(super) struct Life {
+pub(super) struct MemberRunState {
     pub(super) node: Option<Node>,
-    pub(super) compaction: Option<Compaction>,
+    pub(super) compaction: Option<AutoCompactor>,
     /// Whether the member has passed its startup corruption check and would serve clients.
-    pub(super) sound: Option<Watched<bool>>,
+    pub(super) verified: Option<WatchedValue<bool>>,
     pub(super) failure: Option<MemberError>,
 }
 
 pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
-    life: Arc<Mutex<Life>>,
-    age: Arc<Mutex<Age>>,
+    run_state: Arc<Mutex<MemberRunState>>,
+    version_config: Arc<Mutex<VersionConfig>>,
 }
 
-pub(super) struct Cluster {
+pub(super) struct NodeTestCluster {
     pub(super) members: Vec<TestMember>,
-    pub(super) witness: Arc<Witness>,
+    pub(super) observer: Arc<ConsistencyObserver>,
 }
 
 pub(super) fn config(id: u64, size: u64) -> Config {
@@ -137,13 +141,13 @@ pub(super) fn config(id: u64, size: u64) -> Config {
         election: ELECTION,
         snapshot_count: SNAPSHOT_COUNT,
         snapshot_part_bytes: 256,
-        ..Config::of_test(id, members.collect())
+        ..Config::for_test(id, members.collect())
     }
 }
 
-impl Cluster {
-    pub(super) fn start(size: u64, seed: u64) -> Cluster {
-        Cluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
+impl NodeTestCluster {
+    pub(super) fn start(size: u64, seed: u64) -> NodeTestCluster {
+        NodeTestCluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
     }
 
     /// Starts a cluster whose tokens live for `token_ttl` and whose logs are truncated after `snapshot_count` entries.
@@ -152,8 +156,8 @@ impl Cluster {
         seed: u64,
         token_ttl: Duration,
         snapshot_count: u64,
-    ) -> Cluster {
-        Cluster::start_as(size, seed, |config| Config {
+    ) -> NodeTestCluster {
+        NodeTestCluster::start_with_config(size, seed, |config| Config {
             token_ttl,
             snapshot_count,
             ..config
@@ -161,33 +165,39 @@ impl Cluster {
     }
 
     /// Starts a cluster, passing each member's default configuration through `how`.
-    pub(super) fn start_as(size: u64, seed: u64, how: impl Fn(Config) -> Config) -> Cluster {
-        let witness = Arc::new(Witness::default());
-        let members = (1..=size).map(|id| boot(id, how(config(id, size)), seed, &witness));
-        Cluster {
+    pub(super) fn start_with_config(
+        size: u64,
+        seed: u64,
+        configure: impl Fn(Config) -> Config,
+    ) -> NodeTestCluster {
+        let observer = Arc::new(ConsistencyObserver::default());
+        let members = (1..=size).map(|id| boot(id, configure(config(id, size)), seed, &observer));
+        NodeTestCluster {
             members: members.collect(),
-            witness,
+            observer,
         }
     }
 
     /// Starts a cluster whose members advertise `version` and expect peers of other versions.
-    pub(super) fn start_at(version: Version, size: u64, seed: u64) -> Cluster {
-        let cluster = Cluster::start(size, seed);
-        cluster.ids().for_each(|id| cluster.install(id, version));
+    pub(super) fn start_at_version(version: Version, size: u64, seed: u64) -> NodeTestCluster {
+        let cluster = NodeTestCluster::start(size, seed);
+        cluster
+            .ids()
+            .for_each(|id| cluster.set_version(id, version));
         cluster
     }
 
     /// Makes member `id` advertise `version` from its next boot on.
-    pub(super) fn install(&self, id: u64, version: Version) {
-        *self.member(id).age.lock().unwrap() = Age {
+    pub(super) fn set_version(&self, id: u64, version: Version) {
+        *self.member(id).version_config.lock().unwrap() = VersionConfig {
             version,
             beside_others: true,
         };
     }
 
     /// Starts automatic compaction with `retention` on the running member `id`.
-    pub(super) fn compact(&self, id: u64, retention: Retention) {
-        let compaction = self.member(id).life.lock().unwrap().compaction.clone();
+    pub(super) fn start_auto_compaction(&self, id: u64, retention: Retention) {
+        let compaction = self.member(id).run_state.lock().unwrap().compaction.clone();
         tokio::spawn(compaction.unwrap().run(retention));
     }
 
@@ -201,7 +211,7 @@ impl Cluster {
             member_id: 0,
             ..config(id, id)
         };
-        self.members.push(boot(id, config, seed, &self.witness));
+        self.members.push(boot(id, config, seed, &self.observer));
         id
     }
 
@@ -215,14 +225,14 @@ impl Cluster {
 
     /// Waits until member `id` is running and returns its handle.
     pub(super) async fn node(&self, id: u64) -> Node {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             assert!(
-                Instant::now() < patience,
+                Instant::now() < deadline,
                 "member {id} is down: {:?}",
                 self.failure(id)
             );
-            if let Some(node) = self.member(id).life.lock().unwrap().node.clone() {
+            if let Some(node) = self.member(id).run_state.lock().unwrap().node.clone() {
                 return node;
             }
             sleep(Duration::from_millis(1)).await;
@@ -230,19 +240,19 @@ impl Cluster {
     }
 
     /// Waits until member `id` would serve clients.
-    pub(super) async fn serves(&self, id: u64) {
+    pub(super) async fn wait_until_serving(&self, id: u64) {
         self.node(id).await;
-        let sound = self.member(id).life.lock().unwrap().sound.clone();
-        let sound = sound.unwrap();
-        let sound = sound.wait_for(|sound| *sound);
-        let sound = tokio::time::timeout(PATIENCE, sound).await;
-        assert!(sound.unwrap().is_some(), "{:?}", self.failure(id));
+        let verified = self.member(id).run_state.lock().unwrap().verified.clone();
+        let verified = verified.unwrap();
+        let verified = verified.wait_for(|verified| *verified);
+        let verified = tokio::time::timeout(TIMEOUT, verified).await;
+        assert!(verified.unwrap().is_some(), "{:?}", self.failure(id));
     }
 
     /// Returns the error with which member `id` stopped, if any.
     pub(super) fn failure(&self, id: u64) -> Option<String> {
         self.member(id)
-            .life
+            .run_state
             .lock()
             .unwrap()
             .failure
@@ -250,21 +260,21 @@ impl Cluster {
             .map(ToString::to_string)
     }
 
-    /// Waits until all members in `of` agree on a leader among them, and returns its id.
-    pub(super) async fn leader_among(&self, of: &[u64]) -> u64 {
-        let patience = Instant::now() + PATIENCE;
+    /// Waits until all members in `ids` agree on a leader among them, and returns its id.
+    pub(super) async fn leader_among(&self, ids: &[u64]) -> u64 {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut leaders = Vec::new();
-            for id in of {
+            for id in ids {
                 leaders.push(self.node(*id).await.status().leader);
             }
             if leaders[0] != 0
-                && of.contains(&leaders[0])
+                && ids.contains(&leaders[0])
                 && leaders.iter().all(|l| *l == leaders[0])
             {
                 return leaders[0];
             }
-            assert!(Instant::now() < patience, "no leader among {of:?}");
+            assert!(Instant::now() < deadline, "no leader among {ids:?}");
             sleep(Duration::from_millis(20)).await;
         }
     }
@@ -277,7 +287,7 @@ impl Cluster {
     pub(super) fn crash(&self, id: u64) {
         let member = self.member(id);
         member.disk.crash();
-        *member.life.lock().unwrap() = Life::default();
+        *member.run_state.lock().unwrap() = MemberRunState::default();
         Handle::current().kill(member.machine.id());
     }
 
@@ -285,7 +295,7 @@ impl Cluster {
         Handle::current().restart(self.member(id).machine.id());
     }
 
-    pub(super) fn cut_off(&self, id: u64) {
+    pub(super) fn isolate(&self, id: u64) {
         NetSim::current().clog_node(self.member(id).machine.id());
     }
 
@@ -294,7 +304,7 @@ impl Cluster {
     }
 
     /// Blocks all traffic to member `id`. Its outgoing traffic still arrives.
-    pub(super) fn deafen(&self, id: u64) {
+    pub(super) fn block_incoming(&self, id: u64) {
         for other in self.ids().filter(|other| *other != id) {
             NetSim::current().clog_link(
                 self.member(other).machine.id(),
@@ -303,7 +313,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn hear(&self, id: u64) {
+    pub(super) fn unblock_incoming(&self, id: u64) {
         for other in self.ids().filter(|other| *other != id) {
             NetSim::current().unclog_link(
                 self.member(other).machine.id(),
@@ -322,7 +332,7 @@ impl Cluster {
 
     /// Waits until all members have applied their whole logs and have equal states. Returns the applied index.
     pub(super) async fn converge(&self) -> u64 {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut metas = Vec::new();
             let mut caught_up = true;
@@ -335,7 +345,7 @@ impl Cluster {
                 return metas[0].applied_index;
             }
             assert!(
-                Instant::now() < patience,
+                Instant::now() < deadline,
                 "the members do not converge: {metas:?}"
             );
             sleep(Duration::from_millis(20)).await;
@@ -343,20 +353,21 @@ impl Cluster {
     }
 }
 
-fn boot(id: u64, config: Config, seed: u64, witness: &Arc<Witness>) -> TestMember {
+fn boot(id: u64, config: Config, seed: u64, observer: &Arc<ConsistencyObserver>) -> TestMember {
     let disk = SimDisk::new(seed * 100 + id);
-    let life = Arc::new(Mutex::new(Life::default()));
-    let age = Arc::new(Mutex::new(Age::default()));
+    let run_state = Arc::new(Mutex::new(MemberRunState::default()));
+    let version_config = Arc::new(Mutex::new(VersionConfig::default()));
     let machine = {
-        let (disk, life, witness) = (disk.clone(), Arc::clone(&life), Arc::clone(witness));
-        let age = Arc::clone(&age);
+        let (disk, run_state, observer) =
+            (disk.clone(), Arc::clone(&run_state), Arc::clone(observer));
+        let version_config = Arc::clone(&version_config);
         let init = move || {
-            live(
-                Arc::clone(&age),
+            run_member(
+                Arc::clone(&version_config),
                 config.clone(),
                 disk.clone(),
-                Arc::clone(&life),
-                Arc::clone(&witness),
+                Arc::clone(&run_state),
+                Arc::clone(&observer),
             )
         };
         Handle::current()
@@ -369,29 +380,29 @@ fn boot(id: u64, config: Config, seed: u64, witness: &Arc<Witness>) -> TestMembe
     TestMember {
         disk,
         machine,
-        life,
-        age,
+        run_state,
+        version_config,
     }
 }
 
-async fn live(
-    age: Arc<Mutex<Age>>,
+async fn run_member(
+    version_config: Arc<Mutex<VersionConfig>>,
     config: Config,
     disk: SimDisk,
-    life: Arc<Mutex<Life>>,
-    witness: Arc<Witness>,
+    run_state: Arc<Mutex<MemberRunState>>,
+    observer: Arc<ConsistencyObserver>,
 ) {
     let listener = bind(config.listen_peer[0]).await.unwrap();
     let (_stop, stopped) = watch::channel(false);
     let disk = Disk::simulated(disk);
     let comparisons = config.comparisons;
-    let how = (*age.lock().unwrap(), false);
-    let failure = match Member::start_as(
-        how,
+    let start_options = (*version_config.lock().unwrap(), false);
+    let failure = match RunningMember::start_as(
+        start_options,
         config,
         disk,
         Clock::system(),
-        witness,
+        observer,
         None,
         stopped.clone(),
     )
@@ -404,18 +415,18 @@ async fn live(
                 ..ServeOptions::default()
             };
             tokio::spawn(serve(listener, router, options, stopped));
-            let (sound, known_sound) = watched(!comparisons.at_start);
+            let (verified, verified_receiver) = watched(!comparisons.at_start);
             if comparisons != COMPARISONS {
-                tokio::spawn(member.comparison.run(sound));
+                tokio::spawn(member.comparison.run(verified));
             }
-            life.lock().unwrap().sound = Some(known_sound);
-            life.lock().unwrap().compaction = Some(member.compaction);
-            life.lock().unwrap().node = Some(member.node);
+            run_state.lock().unwrap().verified = Some(verified_receiver);
+            run_state.lock().unwrap().compaction = Some(member.compaction);
+            run_state.lock().unwrap().node = Some(member.node);
             member.task.await.unwrap().err()
         }
         Err(failure) => Some(failure),
     };
-    life.lock().unwrap().failure = failure;
+    run_state.lock().unwrap().failure = failure;
     // Keep the machine running without its member until the test restarts it.
     std::future::pending::<()>().await;
 }
@@ -432,7 +443,11 @@ pub(super) fn put(node: &Node, key: &str, value: &str) -> Command {
     }
 }
 
-pub(super) async fn write(node: &Node, key: &str, value: &str) -> Result<Outcome, NodeError> {
+pub(super) async fn write(
+    node: &Node,
+    key: &str,
+    value: &str,
+) -> Result<ProposalOutcome, NodeError> {
     node.propose(
         put(node, key, value),
         Instant::now() + Duration::from_secs(7),

@@ -1,6 +1,6 @@
 //! Tests that automatic compaction keeps the store's size bounded under continuous writes.
 
-use super::cluster::{Cluster, put, simulate};
+use super::cluster::{NodeTestCluster, put, simulate};
 use crate::config::{Config, Retention, SNAPSHOT_COUNT};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -11,12 +11,12 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// minutes and at the end.
 fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
-        let cluster = Cluster::start_as(1, 150, |config| Config {
+        let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {
             snapshot_count: SNAPSHOT_COUNT,
             ..config
         });
         let node = cluster.node(1).await;
-        cluster.compact(1, retention);
+        cluster.start_auto_compaction(1, retention);
         let begun = Instant::now();
         let mut after_ten = 0;
         for second in 0..3600 {
@@ -40,7 +40,7 @@ fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
 }
 
 #[test]
-fn a_store_that_is_written_to_for_an_hour_stays_as_large_as_it_was_after_ten_minutes() {
+fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
     for (writes, bytes) in [(1, 1000), (10, 200)] {
         let (after_ten, at_end) = sizes(Retention::Time(5 * MINUTE), writes, bytes);
         eprintln!(

@@ -1,6 +1,6 @@
 //! Tests of defragmentation on a running member and under power cuts.
 
-use super::cluster::{Cluster, read, read_in, simulate, write};
+use super::cluster::{NodeTestCluster, read, read_in, simulate, write};
 use crate::config::Config;
 use crate::node::Node;
 use crate::state::{Caller, Command, Op};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Size of a value that is larger than all other test data together, in bytes.
-const LONG: usize = 200_000;
+const LARGE_VALUE_BYTES: usize = 200_000;
 
 async fn compact(node: &Node) {
     let revision = node.view().state.meta().kv_revision;
@@ -25,7 +25,9 @@ async fn compact(node: &Node) {
 /// Writes and compacts large values, leaving a few keys and much free space in the store.
 async fn fill(node: &Node) {
     for round in 0..5 {
-        write(node, "long", &"x".repeat(LONG)).await.unwrap();
+        write(node, "long", &"x".repeat(LARGE_VALUE_BYTES))
+            .await
+            .unwrap();
         write(node, &format!("k{round}"), "1").await.unwrap();
     }
     write(node, "long", "short").await.unwrap();
@@ -33,10 +35,10 @@ async fn fill(node: &Node) {
 }
 
 #[test]
-fn the_store_shrinks_and_everybody_goes_on() {
+fn defragmentation_shrinks_the_store_and_keeps_views_and_data_intact() {
     simulate(320, 0.0, || async {
         // A low threshold truncates the large values from the log early.
-        let cluster = Cluster::start_as(3, 320, |config| Config {
+        let cluster = NodeTestCluster::start_with_config(3, 320, |config| Config {
             snapshot_count: 4,
             ..config
         });
@@ -68,9 +70,9 @@ fn the_store_shrinks_and_everybody_goes_on() {
 }
 
 #[test]
-fn a_power_cut_in_the_middle_loses_nothing() {
+fn power_cut_during_defragmentation_loses_no_data() {
     simulate(321, 0.0, || async {
-        let cluster = Cluster::start(1, 321);
+        let cluster = NodeTestCluster::start(1, 321);
         fill(&cluster.node(1).await).await;
         let (mut cut, mut operations) = (0, 0);
         loop {

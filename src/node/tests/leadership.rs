@@ -1,20 +1,20 @@
 //! Tests of leadership transfer.
 
-use super::cluster::{Cluster, simulate, write};
+use super::cluster::{NodeTestCluster, simulate, write};
 use crate::node::NodeError;
 use futures_util::future::join;
 use std::time::Duration;
 use tokio::time::Instant;
 
-fn soon() -> Instant {
+fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(7)
 }
 
 #[test]
-fn leadership_goes_where_it_is_sent_and_no_write_is_lost_on_the_way() {
+fn leadership_transfer_reaches_target_and_concurrent_writes_succeed() {
     for seed in 300..310 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start(3, seed);
+            let cluster = NodeTestCluster::start(3, seed);
             for round in 0..6 {
                 let leader = cluster.leader().await;
                 let to = leader % 3 + 1;
@@ -22,7 +22,7 @@ fn leadership_goes_where_it_is_sent_and_no_write_is_lost_on_the_way() {
                 let client = cluster.node(round % 3 + 1).await;
                 let key = format!("k{round}");
                 let (moved, written) =
-                    join(node.move_leader(to, soon()), write(&client, &key, "1")).await;
+                    join(node.move_leader(to, deadline()), write(&client, &key, "1")).await;
                 moved.unwrap();
                 written.unwrap();
                 assert_eq!(cluster.leader().await, to);
@@ -33,18 +33,18 @@ fn leadership_goes_where_it_is_sent_and_no_write_is_lost_on_the_way() {
 }
 
 #[test]
-fn a_member_that_nobody_reaches_does_not_lead_and_the_leader_goes_on() {
+fn transfer_to_unreachable_member_times_out_and_leader_keeps_serving() {
     simulate(310, 0.0, || async {
-        let cluster = Cluster::start(3, 310);
+        let cluster = NodeTestCluster::start(3, 310);
         let leader = cluster.leader().await;
-        let away = leader % 3 + 1;
-        cluster.cut_off(away);
+        let unreachable = leader % 3 + 1;
+        cluster.isolate(unreachable);
         let node = cluster.node(leader).await;
-        let refused = node.move_leader(away, soon()).await;
-        assert_eq!(refused, Err(NodeError::TransferTimeout));
+        let result = node.move_leader(unreachable, deadline()).await;
+        assert_eq!(result, Err(NodeError::TransferTimeout));
         write(&node, "k", "1").await.unwrap();
         assert_eq!(node.status().leader, leader);
-        cluster.heal(away);
+        cluster.heal(unreachable);
         cluster.converge().await;
     });
 }

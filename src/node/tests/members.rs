@@ -1,7 +1,7 @@
 //! Tests of adding and removing members while the cluster runs.
 
-use super::cluster::{Cluster, PATIENCE, read, simulate, write};
-use crate::node::{Hindrance, Node, NodeError, Outcome};
+use super::cluster::{NodeTestCluster, TIMEOUT, read, simulate, write};
+use crate::node::{Node, NodeError, ProposalOutcome, ProposalRejection};
 use crate::state::{
     ApplyError, Caller, Command, MemberAdd, MemberOp, MemberPublish, Op, PasswordHash, UserAdd,
 };
@@ -10,7 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-pub(super) async fn ask(node: &Node, caller: Caller, op: Op) -> Result<Outcome, NodeError> {
+pub(super) async fn propose_as(
+    node: &Node,
+    caller: Caller,
+    op: Op,
+) -> Result<ProposalOutcome, NodeError> {
     let command = Command {
         request_id: node.next_request_id(),
         caller,
@@ -21,14 +25,14 @@ pub(super) async fn ask(node: &Node, caller: Caller, op: Op) -> Result<Outcome, 
 }
 
 /// Proposes `op` until it succeeds. A recent join or an election can make it fail for a while.
-pub(super) async fn done(node: &Node, op: Op) {
-    let patience = Instant::now() + PATIENCE;
+pub(super) async fn propose_until_ok(node: &Node, op: Op) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let answer = ask(node, Caller::INTERNAL, op.clone()).await;
+        let answer = propose_as(node, Caller::INTERNAL, op.clone()).await;
         if matches!(&answer, Ok(outcome) if outcome.result.is_ok()) {
             return;
         }
-        assert!(Instant::now() < patience, "{op:?}: {answer:?}");
+        assert!(Instant::now() < deadline, "{op:?}: {answer:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -42,7 +46,7 @@ fn add(id: u64, learner: bool) -> Op {
 }
 
 /// Returns the operation with which a full server publishes its name at startup.
-fn started(id: u64) -> Op {
+fn publish_op(id: u64) -> Op {
     Op::Member(MemberOp::Publish(MemberPublish {
         id,
         name: format!("m{id}"),
@@ -51,27 +55,27 @@ fn started(id: u64) -> Op {
 }
 
 /// Adds and starts one more member. If it joins as a `learner`, promotes it to a voter.
-async fn grow(cluster: &mut Cluster, seed: u64, learner: bool) {
+async fn add_voter(cluster: &mut NodeTestCluster, seed: u64, learner: bool) {
     let id = cluster.members.len() as u64 + 1;
     let first = cluster.node(1).await;
-    done(&first, add(id, learner)).await;
+    propose_until_ok(&first, add(id, learner)).await;
     cluster.join(seed);
     let joined = cluster.node(id).await;
-    done(&joined, started(id)).await;
+    propose_until_ok(&joined, publish_op(id)).await;
     if learner {
-        done(&first, Op::Member(MemberOp::Promote(id))).await;
+        propose_until_ok(&first, Op::Member(MemberOp::Promote(id))).await;
     }
     cluster.converge().await;
 }
 
 #[test]
-fn members_join_and_go_on_after_every_power_cut() {
+fn joined_members_survive_power_loss_and_count_towards_quorum() {
     for seed in 90..96 {
         simulate(seed, 0.0, move || async move {
-            let mut cluster = Cluster::start(1, seed);
+            let mut cluster = NodeTestCluster::start(1, seed);
             write(&cluster.node(1).await, "k", "1").await.unwrap();
-            grow(&mut cluster, seed, true).await;
-            grow(&mut cluster, seed, false).await;
+            add_voter(&mut cluster, seed, true).await;
+            add_voter(&mut cluster, seed, false).await;
             for id in cluster.ids() {
                 cluster.crash(id);
             }
@@ -85,7 +89,7 @@ fn members_join_and_go_on_after_every_power_cut() {
             let others: Vec<u64> = cluster.ids().filter(|id| *id != leader).collect();
             let next = cluster.leader_among(&others).await;
             let node = cluster.node(next).await;
-            node.barrier(Instant::now() + PATIENCE).await.unwrap();
+            node.barrier(Instant::now() + TIMEOUT).await.unwrap();
             assert_eq!(read(&node, "k").as_deref(), Some(&b"2"[..]));
             write(&node, "k", "3").await.unwrap();
             cluster.restart(leader);
@@ -95,16 +99,16 @@ fn members_join_and_go_on_after_every_power_cut() {
 }
 
 #[test]
-fn a_leader_that_removes_itself_leaves_the_other_able_to_decide_alone() {
+fn remaining_member_commits_alone_after_leader_removes_itself() {
     for seed in 100..110 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start(2, seed);
+            let cluster = NodeTestCluster::start(2, seed);
             let leader = cluster.leader().await;
             let node = cluster.node(leader).await;
-            done(&node, Op::Member(MemberOp::Remove(leader))).await;
-            let patience = Instant::now() + PATIENCE;
+            propose_until_ok(&node, Op::Member(MemberOp::Remove(leader))).await;
+            let deadline = Instant::now() + TIMEOUT;
             while cluster.failure(leader).is_none() {
-                assert!(Instant::now() < patience, "it stays");
+                assert!(Instant::now() < deadline, "it stays");
                 sleep(Duration::from_millis(20)).await;
             }
             let failure = cluster.failure(leader).unwrap();
@@ -117,9 +121,9 @@ fn a_leader_that_removes_itself_leaves_the_other_able_to_decide_alone() {
 }
 
 #[test]
-fn raft_does_not_hear_of_a_change_that_was_refused() {
+fn rejected_membership_change_is_not_passed_to_raft() {
     simulate(111, 0.0, || async {
-        let cluster = Cluster::start(3, 111);
+        let cluster = NodeTestCluster::start(3, 111);
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
         let root = UserAdd {
@@ -127,77 +131,80 @@ fn raft_does_not_hear_of_a_change_that_was_refused() {
             password: PasswordHash::default(),
             no_password: true,
         };
-        done(&node, Op::UserAdd(root)).await;
-        done(&node, Op::UserGrantRole("root".into(), "root".into())).await;
-        done(&node, Op::AuthEnable).await;
-        let (kept, away) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        propose_until_ok(&node, Op::UserAdd(root)).await;
+        propose_until_ok(&node, Op::UserGrantRole("root".into(), "root".into())).await;
+        propose_until_ok(&node, Op::AuthEnable).await;
+        let (kept, down) = (leader % 3 + 1, (leader + 1) % 3 + 1);
         let remove = Op::Member(MemberOp::Remove(kept));
-        let refused = ask(&node, Caller::ANONYMOUS, remove).await.unwrap();
-        assert_eq!(refused.result, Err(ApplyError::UserEmpty));
+        let rejected = propose_as(&node, Caller::ANONYMOUS, remove).await.unwrap();
+        assert_eq!(rejected.result, Err(ApplyError::UserEmpty));
         // With one follower down, a commit needs the member whose removal was rejected.
-        cluster.crash(away);
-        done(&node, started(leader)).await;
-        cluster.restart(away);
+        cluster.crash(down);
+        propose_until_ok(&node, publish_op(leader)).await;
+        cluster.restart(down);
         cluster.converge().await;
     });
 }
 
 #[test]
-fn members_that_are_away_are_a_hindrance_but_can_be_removed() {
+fn down_member_blocks_other_membership_changes_but_can_be_removed() {
     simulate(112, 0.0, || async {
-        let cluster = Cluster::start(3, 112);
+        let cluster = NodeTestCluster::start(3, 112);
         let leader = cluster.leader().await;
-        let (away, follower) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        let (down, follower) = (leader % 3 + 1, (leader + 1) % 3 + 1);
         // Propose at a follower, so that the leader has to send back the reason.
         let node = cluster.node(follower).await;
-        cluster.crash(away);
+        cluster.crash(down);
         sleep(Duration::from_secs(2)).await;
-        let unhealthy = Err(NodeError::Hindered(Hindrance::Unhealthy));
-        assert_eq!(ask(&node, Caller::INTERNAL, add(4, false)).await, unhealthy);
-        let remove = |id| Op::Member(MemberOp::Remove(id));
+        let unhealthy = Err(NodeError::Hindered(ProposalRejection::Unhealthy));
         assert_eq!(
-            ask(&node, Caller::INTERNAL, remove(follower)).await,
+            propose_as(&node, Caller::INTERNAL, add(4, false)).await,
             unhealthy
         );
-        done(&node, remove(away)).await;
+        let remove = |id| Op::Member(MemberOp::Remove(id));
+        assert_eq!(
+            propose_as(&node, Caller::INTERNAL, remove(follower)).await,
+            unhealthy
+        );
+        propose_until_ok(&node, remove(down)).await;
         // The removed member learns of its removal when it restarts.
-        cluster.restart(away);
-        let patience = Instant::now() + PATIENCE;
-        while cluster.failure(away).is_none() {
-            assert!(Instant::now() < patience, "it stays");
+        cluster.restart(down);
+        let deadline = Instant::now() + TIMEOUT;
+        while cluster.failure(down).is_none() {
+            assert!(Instant::now() < deadline, "it stays");
             sleep(Duration::from_millis(20)).await;
         }
     });
 }
 
 #[test]
-fn a_member_follows_a_leader_of_which_it_has_not_heard_yet() {
-    let unheard_of = Arc::new(AtomicU64::new(0));
+fn lagging_member_follows_a_leader_missing_from_its_membership() {
+    let led_by_new_member = Arc::new(AtomicU64::new(0));
     for seed in 120..132 {
-        let unheard_of = Arc::clone(&unheard_of);
+        let led_by_new_member = Arc::clone(&led_by_new_member);
         simulate(seed, 0.0, move || async move {
-            let mut cluster = Cluster::start(3, seed);
+            let mut cluster = NodeTestCluster::start(3, seed);
             let leader = cluster.leader().await;
-            let (behind, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+            let (lagging, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
             let node = cluster.node(leader).await;
             // The leader has not yet noticed that the member is unreachable, so it allows the change.
-            cluster.cut_off(behind);
-            done(&node, add(4, false)).await;
+            cluster.isolate(lagging);
+            propose_until_ok(&node, add(4, false)).await;
             cluster.join(seed);
-            done(&cluster.node(4).await, started(4)).await;
+            propose_until_ok(&cluster.node(4).await, publish_op(4)).await;
             cluster.crash(leader);
-            cluster.heal(behind);
+            cluster.heal(lagging);
             // A quorum is three of four members, so the lagging member's vote is needed.
-            let next = cluster.leader_among(&[behind, other, 4]).await;
+            let next = cluster.leader_among(&[lagging, other, 4]).await;
             write(&cluster.node(next).await, "k", "1").await.unwrap();
-            unheard_of.fetch_add(u64::from(next == 4), Ordering::Relaxed);
+            led_by_new_member.fetch_add(u64::from(next == 4), Ordering::Relaxed);
             cluster.restart(leader);
             cluster.converge().await;
         });
     }
-    let unheard_of = unheard_of.load(Ordering::Relaxed);
+    let led_by_new_member = led_by_new_member.load(Ordering::Relaxed);
     assert!(
-        unheard_of > 0,
+        led_by_new_member > 0,
         "it always knew its leader, which proves little"
     );
 }

@@ -1,14 +1,14 @@
 //! Tests of the node. Most run a simulated cluster and drive it through [`super::Node`], without the client API.
 
 #[cfg(not(simulated))]
-mod rot;
+mod damaged_files;
 
 #[cfg(simulated)]
 mod cluster;
 #[cfg(simulated)]
 mod compaction;
 #[cfg(simulated)]
-mod comparison;
+mod corruption_check;
 #[cfg(simulated)]
 mod defragment;
 #[cfg(simulated)]
@@ -18,13 +18,13 @@ mod members;
 #[cfg(simulated)]
 mod peers;
 #[cfg(simulated)]
+mod replication;
+#[cfg(simulated)]
 mod snapshots;
 #[cfg(simulated)]
-mod stories;
+mod stress;
 #[cfg(simulated)]
 mod tokens;
-#[cfg(simulated)]
-mod torture;
 mod transfer;
 #[cfg(simulated)]
 mod versions;

@@ -1,7 +1,7 @@
 //! Tests of how a member handles invalid input on its peer port.
 
-use super::cluster::{Cluster, PATIENCE, put, simulate, write};
-use crate::node::versions::handshake::introduce;
+use super::cluster::{NodeTestCluster, TIMEOUT, put, simulate, write};
+use crate::node::versions::handshake::attach_version;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::pb::gatehousepb::{ForwardRequest, RaftFrame};
 use crate::platform::{Channel, ChannelOptions};
@@ -20,14 +20,14 @@ use tonic::{Code, Request};
 
 const CLUSTER: u64 = 77;
 
-/// Starts a cluster and runs `story` on a machine outside it, with a peer client connected to the leader.
-fn intrude<F, Fut>(seed: u64, story: F)
+/// Starts a cluster and runs `test` on a machine outside it, with a peer client connected to the leader.
+fn with_peer_client<F, Fut>(seed: u64, test: F)
 where
-    F: FnOnce(Cluster, u64, PeerClient<Channel>) -> Fut + Send + 'static,
+    F: FnOnce(NodeTestCluster, u64, PeerClient<Channel>) -> Fut + Send + 'static,
     Fut: Future<Output = ()> + Send + 'static,
 {
     simulate(seed, 0.0, move || async move {
-        let cluster = Cluster::start(3, seed);
+        let cluster = NodeTestCluster::start(3, seed);
         let leader = cluster.leader().await;
         write(&cluster.node(leader).await, "k", "v").await.unwrap();
         let machine = Handle::current()
@@ -35,24 +35,24 @@ where
             .name("intruder")
             .ip("10.0.0.9".parse().unwrap())
             .build();
-        let story = async move {
+        let test = async move {
             let channel = Channel::new(format!("10.0.0.{leader}:2380"), ChannelOptions::default());
-            story(cluster, leader, PeerClient::new(channel)).await;
+            test(cluster, leader, PeerClient::new(channel)).await;
         };
-        let story: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(story);
-        machine.spawn(story).await.unwrap();
+        let test: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(test);
+        machine.spawn(test).await.unwrap();
     });
 }
 
 /// Sends `frame` on a new stream. Returns the error code with which the member ends the stream, or `None` if the stream
 /// stays open.
-async fn end_of_stream(client: &mut PeerClient<Channel>, frame: RaftFrame) -> Option<Code> {
+async fn stream_error_after(client: &mut PeerClient<Channel>, frame: RaftFrame) -> Option<Code> {
     let (frames, outgoing) = mpsc::channel(1);
     let mut request = Request::new(ReceiverStream::new(outgoing));
-    introduce(Version::CURRENT, request.metadata_mut());
-    let mut answers = client.raft(request).await.unwrap().into_inner();
+    attach_version(Version::CURRENT, request.metadata_mut());
+    let mut responses = client.raft(request).await.unwrap().into_inner();
     frames.send(frame).await.unwrap();
-    let answer = timeout(Duration::from_secs(2), answers.message())
+    let answer = timeout(Duration::from_secs(2), responses.message())
         .await
         .ok()?;
     Some(
@@ -84,8 +84,8 @@ fn message(kind: MessageType, from: u64, to: u64) -> Message {
 }
 
 #[test]
-fn garbage_ends_the_stream() {
-    intrude(21, |cluster, leader, mut client| async move {
+fn undecodable_message_ends_the_stream() {
+    with_peer_client(21, |cluster, leader, mut client| async move {
         let messages = vec![Bytes::from_static(&[0xff; 9])];
         let garbage = RaftFrame {
             cluster_id: CLUSTER,
@@ -93,7 +93,7 @@ fn garbage_ends_the_stream() {
             ..RaftFrame::default()
         };
         assert_eq!(
-            end_of_stream(&mut client, garbage).await,
+            stream_error_after(&mut client, garbage).await,
             Some(Code::InvalidArgument)
         );
         assert_eq!(cluster.failure(leader), None);
@@ -101,35 +101,35 @@ fn garbage_ends_the_stream() {
 }
 
 #[test]
-fn another_clusters_frames_end_the_stream() {
-    intrude(22, |_cluster, _leader, mut client| async move {
+fn frame_from_another_cluster_ends_the_stream() {
+    with_peer_client(22, |_cluster, _leader, mut client| async move {
         let foreign = RaftFrame {
             cluster_id: CLUSTER + 1,
             ..RaftFrame::default()
         };
         assert_eq!(
-            end_of_stream(&mut client, foreign).await,
+            stream_error_after(&mut client, foreign).await,
             Some(Code::FailedPrecondition)
         );
     });
 }
 
 #[test]
-fn messages_for_others_or_in_anothers_name_are_dropped() {
-    intrude(23, |cluster, leader, mut client| async move {
+fn messages_with_wrong_receiver_or_sender_are_dropped() {
+    with_peer_client(23, |cluster, leader, mut client| async move {
         let term = cluster.node(leader).await.status().term;
         let peer = leader % 3 + 1;
-        let for_another = frame(&message(MessageType::MsgHeartbeat, peer, peer));
-        let in_anothers_name = RaftFrame {
+        let wrong_receiver = frame(&message(MessageType::MsgHeartbeat, peer, peer));
+        let wrong_sender = RaftFrame {
             sender: 9,
             ..frame(&message(MessageType::MsgHeartbeat, peer, leader))
         };
-        for dropped in [for_another, in_anothers_name] {
-            assert_eq!(end_of_stream(&mut client, dropped).await, None);
+        for dropped in [wrong_receiver, wrong_sender] {
+            assert_eq!(stream_error_after(&mut client, dropped).await, None);
         }
-        let in_its_own_name = frame(&message(MessageType::MsgHeartbeat, leader, leader));
+        let from_receiver_itself = frame(&message(MessageType::MsgHeartbeat, leader, leader));
         assert_eq!(
-            end_of_stream(&mut client, in_its_own_name).await,
+            stream_error_after(&mut client, from_receiver_itself).await,
             Some(Code::FailedPrecondition)
         );
         assert_eq!(cluster.node(leader).await.status().term, term);
@@ -137,8 +137,8 @@ fn messages_for_others_or_in_anothers_name_are_dropped() {
 }
 
 #[test]
-fn what_would_make_raft_panic_does_not_reach_it() {
-    intrude(24, |cluster, leader, mut client| async move {
+fn messages_that_would_panic_raft_are_dropped() {
+    with_peer_client(24, |cluster, leader, mut client| async move {
         let peer = leader % 3 + 1;
         let mut gap = message(MessageType::MsgAppend, peer, leader);
         gap.index = 1;
@@ -158,7 +158,7 @@ fn what_would_make_raft_panic_does_not_reach_it() {
             message(MessageType::MsgSnapshot, peer, leader),
             message(MessageType::MsgHup, peer, leader),
         ] {
-            assert_eq!(end_of_stream(&mut client, frame(&message)).await, None);
+            assert_eq!(stream_error_after(&mut client, frame(&message)).await, None);
         }
         assert_eq!(cluster.failure(leader), None);
         write(&cluster.node(leader).await, "k", "w").await.unwrap();
@@ -166,19 +166,19 @@ fn what_would_make_raft_panic_does_not_reach_it() {
 }
 
 #[test]
-fn a_member_whose_disk_lost_entries_stops_and_says_so() {
-    intrude(25, |cluster, leader, mut client| async move {
+fn member_stops_if_heartbeat_shows_lost_entries() {
+    with_peer_client(25, |cluster, leader, mut client| async move {
         let mut heartbeat = message(MessageType::MsgHeartbeat, leader % 3 + 1, leader);
         heartbeat.commit = 1_000_000;
-        end_of_stream(&mut client, frame(&heartbeat)).await;
+        stream_error_after(&mut client, frame(&heartbeat)).await;
         let failure = cluster.failure(leader).unwrap();
         assert!(failure.contains("the disk has lost"), "{failure}");
     });
 }
 
 #[test]
-fn a_forked_log_stops_the_member() {
-    intrude(26, |cluster, leader, mut client| async move {
+fn member_stops_if_append_conflicts_with_a_committed_entry() {
+    with_peer_client(26, |cluster, leader, mut client| async move {
         let mut append = message(MessageType::MsgAppend, leader % 3 + 1, leader);
         append.set_entries(
             vec![Entry {
@@ -188,15 +188,15 @@ fn a_forked_log_stops_the_member() {
             }]
             .into(),
         );
-        end_of_stream(&mut client, frame(&append)).await;
+        stream_error_after(&mut client, frame(&append)).await;
         let failure = cluster.failure(leader).unwrap();
         assert!(failure.starts_with("entry 1 is committed"), "{failure}");
     });
 }
 
 #[test]
-fn a_proposal_is_accepted_only_by_the_leader_of_its_term() {
-    intrude(27, |cluster, leader, mut client| async move {
+fn forwarded_proposal_is_accepted_only_in_its_own_term() {
+    with_peer_client(27, |cluster, leader, mut client| async move {
         let node = cluster.node(leader).await;
         let command = put(&node, "forwarded", "1");
         let request_id = command.request_id;
@@ -217,39 +217,39 @@ fn a_proposal_is_accepted_only_by_the_leader_of_its_term() {
         for other in [term - 1, term + 1] {
             assert!(!accepted(other).await);
         }
-        assert_eq!(cluster.witness.applied_at(request_id), None);
+        assert_eq!(cluster.observer.applied_at(request_id), None);
         let next = node.view().applied_index() + 1;
         assert!(accepted(term).await);
         // Accepted means appended, not yet applied.
-        node.wait_applied(next, Instant::now() + PATIENCE)
+        node.wait_applied(next, Instant::now() + TIMEOUT)
             .await
             .unwrap();
-        assert!(cluster.witness.applied_at(request_id).is_some());
+        assert!(cluster.observer.applied_at(request_id).is_some());
     });
 }
 
 #[test]
-fn an_entry_that_nobody_could_apply_is_not_appended() {
-    intrude(28, |cluster, leader, mut client| async move {
+fn undecodable_or_foreign_forwarded_proposal_is_rejected() {
+    with_peer_client(28, |cluster, leader, mut client| async move {
         let term = cluster.node(leader).await.status().term;
         for entry in [&b""[..], &b"\x01"[..], &b"\x02later"[..]] {
             let entry = Bytes::from_static(entry);
-            let refused = client
+            let result = client
                 .propose(ForwardRequest {
                     cluster_id: CLUSTER,
                     term,
                     entries: vec![entry],
                 })
                 .await;
-            assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
+            assert_eq!(result.unwrap_err().code(), Code::InvalidArgument);
         }
         let foreign = ForwardRequest {
             cluster_id: CLUSTER + 1,
             term,
             entries: Vec::new(),
         };
-        let refused = client.propose(foreign).await;
-        assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
-        timeout(PATIENCE, cluster.converge()).await.unwrap();
+        let result = client.propose(foreign).await;
+        assert_eq!(result.unwrap_err().code(), Code::FailedPrecondition);
+        timeout(TIMEOUT, cluster.converge()).await.unwrap();
     });
 }

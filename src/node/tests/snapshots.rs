@@ -1,14 +1,14 @@
 //! Tests of followers that need a snapshot, and of faults while they catch up.
 
-use super::cluster::{Cluster, PATIENCE, SNAPSHOT_COUNT, read, simulate, write};
+use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, read, simulate, write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Numbers of disk operations after which the power is cut. The range covers more than staging and installing a
 /// snapshot take.
-const FUSES: std::ops::Range<u64> = 0..160;
+const POWER_CUT_POINTS: std::ops::Range<u64> = 0..160;
 
-async fn write_many(cluster: &Cluster, through: u64, from: u64, count: u64) {
+async fn write_many(cluster: &NodeTestCluster, through: u64, from: u64, count: u64) {
     let node = cluster.node(through).await;
     for number in from..from + count {
         while write(&node, &format!("k{number}"), &number.to_string())
@@ -20,11 +20,11 @@ async fn write_many(cluster: &Cluster, through: u64, from: u64, count: u64) {
     }
 }
 
-async fn check(cluster: &Cluster, count: u64) {
+async fn assert_all_members_have_keys(cluster: &NodeTestCluster, count: u64) {
     cluster.converge().await;
     for id in cluster.ids() {
         let node = cluster.node(id).await;
-        node.barrier(Instant::now() + PATIENCE).await.unwrap();
+        node.barrier(Instant::now() + TIMEOUT).await.unwrap();
         for number in 0..count {
             let found = read(&node, &format!("k{number}"));
             assert_eq!(
@@ -38,41 +38,41 @@ async fn check(cluster: &Cluster, count: u64) {
 
 /// Starts a cluster with an isolated follower that lags so far that it needs a snapshot. Returns the cluster and the
 /// follower's id.
-async fn lagging(seed: u64, count: u64) -> (Cluster, u64) {
-    let cluster = Cluster::start(3, seed);
+async fn cluster_with_lagging_follower(seed: u64, count: u64) -> (NodeTestCluster, u64) {
+    let cluster = NodeTestCluster::start(3, seed);
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
-    cluster.cut_off(follower);
+    cluster.isolate(follower);
     write_many(&cluster, leader, 0, count).await;
     (cluster, follower)
 }
 
 #[test]
-fn a_member_that_needs_what_the_log_has_lost_gets_the_state() {
+fn follower_that_needs_truncated_entries_gets_a_snapshot() {
     simulate(41, 0.0, || async {
         let count = 4 * SNAPSHOT_COUNT;
-        let (cluster, follower) = lagging(41, count).await;
-        assert_eq!(cluster.witness.installed(), 0);
+        let (cluster, follower) = cluster_with_lagging_follower(41, count).await;
+        assert_eq!(cluster.observer.installed(), 0);
         cluster.heal(follower);
-        check(&cluster, count).await;
-        assert!(cluster.witness.installed() > 0);
+        assert_all_members_have_keys(&cluster, count).await;
+        assert!(cluster.observer.installed() > 0);
         // After the snapshot, the follower works like any other member.
         write_many(&cluster, follower, count, 10).await;
         cluster.crash(follower);
         cluster.restart(follower);
-        check(&cluster, count + 10).await;
+        assert_all_members_have_keys(&cluster, count + 10).await;
     });
 }
 
 #[test]
-fn a_proposal_whose_entry_came_in_a_snapshot_is_answered_as_unknown_at_once() {
+fn proposal_covered_by_a_snapshot_fails_at_once_with_unknown_outcome() {
     simulate(42, 0.0, || async {
-        let cluster = Cluster::start(3, 42);
+        let cluster = NodeTestCluster::start(3, 42);
         let leader = cluster.leader().await;
         let follower = leader % 3 + 1;
         write_many(&cluster, leader, 0, 1).await;
         // The follower's proposal reaches the leader, and nothing comes back.
-        cluster.deafen(follower);
+        cluster.block_incoming(follower);
         let node = cluster.node(follower).await;
         let waiting = tokio::spawn(async move {
             let start = Instant::now();
@@ -80,11 +80,11 @@ fn a_proposal_whose_entry_came_in_a_snapshot_is_answered_as_unknown_at_once() {
             (outcome, start.elapsed())
         });
         write_many(&cluster, leader, 1, 4 * SNAPSHOT_COUNT).await;
-        cluster.hear(follower);
+        cluster.unblock_incoming(follower);
         let (outcome, took) = waiting.await.unwrap();
         assert_eq!(outcome, Err(crate::node::NodeError::Timeout));
-        check(&cluster, 4 * SNAPSHOT_COUNT).await;
-        assert!(cluster.witness.installed() > 0);
+        assert_all_members_have_keys(&cluster, 4 * SNAPSHOT_COUNT).await;
+        assert!(cluster.observer.installed() > 0);
         assert!(
             took < Duration::from_secs(7),
             "it was told before its time was over: {took:?}"
@@ -95,26 +95,26 @@ fn a_proposal_whose_entry_came_in_a_snapshot_is_answered_as_unknown_at_once() {
 }
 
 #[test]
-fn an_install_that_is_cut_short_at_any_disk_operation_has_happened_or_not() {
+fn snapshot_install_is_atomic_under_power_cuts() {
     let installed = std::sync::Arc::new(std::sync::atomic::AtomicU64::new(0));
-    for fuse in FUSES.step_by(3) {
+    for cut_after in POWER_CUT_POINTS.step_by(3) {
         let installed = std::sync::Arc::clone(&installed);
-        simulate(1_000 + fuse, 0.0, move || async move {
+        simulate(1_000 + cut_after, 0.0, move || async move {
             let count = 3 * SNAPSHOT_COUNT;
-            let (cluster, follower) = lagging(1_000 + fuse, count).await;
+            let (cluster, follower) = cluster_with_lagging_follower(1_000 + cut_after, count).await;
             let disk = &cluster.members[usize::try_from(follower).unwrap() - 1].disk;
-            disk.set_fuse(Some(fuse));
+            disk.set_fuse(Some(cut_after));
             cluster.heal(follower);
             // Wait until the power cut has happened or the install has had time to finish.
-            let patience = Instant::now() + Duration::from_secs(3);
-            while cluster.failure(follower).is_none() && Instant::now() < patience {
+            let deadline = Instant::now() + Duration::from_secs(3);
+            while cluster.failure(follower).is_none() && Instant::now() < deadline {
                 sleep(Duration::from_millis(5)).await;
             }
             cluster.crash(follower);
             cluster.restart(follower);
-            check(&cluster, count).await;
+            assert_all_members_have_keys(&cluster, count).await;
             installed.fetch_add(
-                cluster.witness.installed(),
+                cluster.observer.installed(),
                 std::sync::atomic::Ordering::SeqCst,
             );
         });

@@ -1,8 +1,8 @@
 //! Tests of token expiry in a cluster: a used token stays valid and an idle one expires in time, also across leader
 //! changes.
 
-use super::cluster::{Cluster, SNAPSHOT_COUNT, simulate};
-use crate::node::{Node, Outcome};
+use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, simulate};
+use crate::node::{Node, ProposalOutcome};
 use crate::state::{
     Authenticate, Caller, Command, Identity, Op, PasswordHash, ROOT, Response, TokenKey, TokenKind,
     TokenLimits, UserAdd,
@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 const TTL: Duration = Duration::from_secs(2);
 
 /// Allowance for the delay from a tick through the log to every member, once for the use and once for the expiry.
-const ON_ITS_WAY: Duration = Duration::from_millis(400);
+const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
 /// Proposes `op` as the internal caller, which has every permission.
-async fn propose(node: &Node, op: Op) -> Outcome {
+async fn propose(node: &Node, op: Op) -> ProposalOutcome {
     let caller = Caller {
         identity: Identity::Internal,
         auth_revision: 0,
@@ -31,7 +31,7 @@ async fn propose(node: &Node, op: Op) -> Outcome {
 }
 
 /// Enables auth, with `root` as the only user.
-async fn guard(node: &Node) {
+async fn enable_auth(node: &Node) {
     let root = UserAdd {
         name: ROOT.into(),
         password: PasswordHash("hash".into()),
@@ -61,17 +61,17 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
 }
 
 /// A token that the test uses every four fifths of a lifetime, on each running member in turn.
-struct Used<'a> {
-    cluster: &'a Cluster,
+struct ActiveToken<'a> {
+    cluster: &'a NodeTestCluster,
     key: TokenKey,
     members: Vec<u64>,
     next: Instant,
 }
 
-impl Used<'_> {
+impl ActiveToken<'_> {
     /// Keeps using this token until the token `other` has expired on member `at`, and returns that time. Asserts
     /// throughout that this token stays valid.
-    async fn until_gone(&mut self, other: &TokenKey, at: u64) -> Instant {
+    async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
         let start = Instant::now();
         loop {
             let node = self.cluster.node(at).await;
@@ -97,18 +97,18 @@ impl Used<'_> {
 #[track_caller]
 fn assert_in_time(idle: Duration) {
     assert!(idle >= TTL, "after {idle:?}");
-    assert!(idle <= TTL * 5 / 4 + ON_ITS_WAY, "after {idle:?}");
+    assert!(idle <= TTL * 5 / 4 + PROPAGATION_DELAY, "after {idle:?}");
 }
 
 #[test]
-fn an_idle_token_dies_in_time_and_a_used_one_lives_also_under_the_next_leader() {
+fn idle_token_expires_and_used_token_survives_across_leader_change() {
     for seed in 0..5 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
+            let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
             let old = cluster.leader().await;
             let node = cluster.node(old).await;
-            guard(&node).await;
-            let mut used = Used {
+            enable_auth(&node).await;
+            let mut used = ActiveToken {
                 cluster: &cluster,
                 key: login(&node, 1).await,
                 members: cluster.ids().collect(),
@@ -116,37 +116,37 @@ fn an_idle_token_dies_in_time_and_a_used_one_lives_also_under_the_next_leader() 
             };
             let idle = login(&node, 2).await;
             let start = Instant::now();
-            let gone = used.until_gone(&idle, old).await;
-            assert_in_time(gone - start);
+            let expired_at = used.use_until_other_expires(&idle, old).await;
+            assert_in_time(expired_at - start);
 
-            let heir = login(&node, 3).await;
+            let idle_at_failover = login(&node, 3).await;
             sleep(TTL / 2).await;
             cluster.crash(old);
             let others: Vec<u64> = cluster.ids().filter(|id| *id != old).collect();
             let new = cluster.leader_among(&others).await;
             let elected = Instant::now();
             used.members = others;
-            let gone = used.until_gone(&heir, new).await;
-            assert_in_time(gone - elected);
+            let expired_at = used.use_until_other_expires(&idle_at_failover, new).await;
+            assert_in_time(expired_at - elected);
 
             // After its restart, the old leader agrees on both tokens.
             cluster.restart(old);
             cluster.converge().await;
             let view = cluster.node(old).await.view();
             assert!(view.state.token(&used.key).is_some());
-            assert!(view.state.token(&heir).is_none());
+            assert!(view.state.token(&idle_at_failover).is_none());
         });
     }
 }
 
 #[test]
-fn a_use_at_a_member_that_was_cut_off_is_reported_once_it_is_back() {
+fn token_use_on_isolated_member_is_reported_after_partition_heals() {
     for seed in 0..3 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
+            let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
             let leader = cluster.leader().await;
             let node = cluster.node(leader).await;
-            guard(&node).await;
+            enable_auth(&node).await;
             let key = login(&node, 1).await;
             let lagging = cluster.ids().find(|id| *id != leader).unwrap();
             cluster
@@ -156,7 +156,7 @@ fn a_use_at_a_member_that_was_cut_off_is_reported_once_it_is_back() {
                 .await
                 .unwrap();
             sleep(TTL / 2).await;
-            cluster.cut_off(lagging);
+            cluster.isolate(lagging);
             cluster.node(lagging).await.token_used(key);
             sleep(TTL / 4).await;
             cluster.heal(lagging);

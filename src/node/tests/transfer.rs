@@ -1,12 +1,12 @@
 //! Tests of snapshot transfer between two stores, without a network: lost, repeated, corrupted and foreign parts.
 
-use crate::node::snapshot::inbox::{Inbox, Standing, Taken};
-use crate::node::snapshot::offers::{Offer, Offers};
+use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotReceiverState};
+use crate::node::snapshot::offers::{SnapshotOffer, SnapshotOffers};
 use crate::pb::gatehousepb as pb;
 use crate::state::{
     Caller, Command, Image, MemberRecord, Op, PasswordHash, Put, State, UserAdd, Version, v2,
 };
-use crate::storage::{Durability, Identity, Loaded, Storage};
+use crate::storage::{Durability, LoadedStore, Storage, StoreIdentity};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
@@ -18,8 +18,8 @@ const SENDER: u64 = 1;
 const RECEIVER: u64 = 2;
 const KEYS: u64 = 60;
 
-fn open(member_id: u64) -> (Storage, Loaded) {
-    let identity = Identity {
+fn open(member_id: u64) -> (Storage, LoadedStore) {
+    let identity = StoreIdentity {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id,
@@ -27,7 +27,7 @@ fn open(member_id: u64) -> (Storage, Loaded) {
             (SENDER, MemberRecord::UNKNOWN),
             (RECEIVER, MemberRecord::UNKNOWN),
         ],
-        may_begin: true,
+        may_create: true,
         new_store_id: member_id,
     };
     Storage::open(
@@ -41,7 +41,7 @@ fn open(member_id: u64) -> (Storage, Loaded) {
 }
 
 /// Returns a sender's store that has applied auth, v2 and key-value entries.
-fn full() -> Storage {
+fn populated_store() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
     let put = |number: u64| {
@@ -75,15 +75,21 @@ fn full() -> Storage {
         let values = storage.reader().unwrap();
         let applied = state.apply(index, 3, Some(command), &values).unwrap();
         assert!(applied.result.is_ok(), "{:?}", applied.result);
-        storage.wrote(&applied.writes);
+        storage.buffer_writes(&applied.writes);
         let hard_state = HardState::default();
-        storage.applied(Some(state.meta()), &hard_state).unwrap();
+        storage
+            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .unwrap();
     }
     storage
 }
 
 /// Returns the sender's announcement (part 0) and the offer that it refers to.
-fn announce(offers: &mut Offers, storage: &Storage, term: u64) -> (pb::SnapshotPart, Arc<Offer>) {
+fn announce(
+    offers: &mut SnapshotOffers,
+    storage: &Storage,
+    term: u64,
+) -> (pb::SnapshotPart, Arc<SnapshotOffer>) {
     let mut message = Message {
         from: SENDER,
         to: RECEIVER,
@@ -102,58 +108,58 @@ fn announce(offers: &mut Offers, storage: &Storage, term: u64) -> (pb::SnapshotP
     (part, offer)
 }
 
-fn part(offer: &Offer, number: u64) -> pb::SnapshotPart {
+fn part(offer: &SnapshotOffer, number: u64) -> pb::SnapshotPart {
     pb::SnapshotPart {
         sender: SENDER,
         ..offer.part(number).unwrap().unwrap()
     }
 }
 
-const STANDING: Standing = Standing {
+const RECEIVER_STATE: SnapshotReceiverState = SnapshotReceiverState {
     term: 5,
     applied: 0,
     installing: false,
     now: Duration::ZERO,
 };
 
-fn wanted(taken: &Taken) -> u64 {
+fn requested_part(result: &SnapshotPartResult) -> u64 {
     assert!(
-        !taken.progress.refused && !taken.progress.complete,
-        "{taken:?}"
+        !result.progress.refused && !result.progress.complete,
+        "{result:?}"
     );
-    taken.progress.next
+    result.progress.next
 }
 
-struct Pair {
+struct TransferFixture {
     from: Storage,
     to: Storage,
-    offers: Offers,
-    inbox: Inbox,
+    offers: SnapshotOffers,
+    inbox: SnapshotInbox,
 }
 
-impl Pair {
-    fn new() -> Pair {
-        Pair {
-            from: full(),
+impl TransferFixture {
+    fn new() -> TransferFixture {
+        TransferFixture {
+            from: populated_store(),
             to: open(RECEIVER).0,
-            offers: Offers::new(70, 300),
-            inbox: Inbox::new(RECEIVER),
+            offers: SnapshotOffers::new(70, 300),
+            inbox: SnapshotInbox::new(RECEIVER),
         }
     }
 
-    fn take(&mut self, part: pb::SnapshotPart) -> Taken {
-        self.inbox.take(part, STANDING, &self.to).unwrap()
+    fn receive(&mut self, part: pb::SnapshotPart) -> SnapshotPartResult {
+        self.inbox.receive(part, RECEIVER_STATE, &self.to).unwrap()
     }
 
     /// Sends all parts from `number` on. Returns the message for raft and the number of the last part.
-    fn finish(&mut self, offer: &Offer, mut number: u64) -> (Message, u64) {
+    fn finish(&mut self, offer: &SnapshotOffer, mut number: u64) -> (Message, u64) {
         loop {
-            let taken = self.take(part(offer, number));
-            if let Some(message) = taken.complete {
-                assert!(taken.progress.complete);
+            let result = self.receive(part(offer, number));
+            if let Some(message) = result.complete {
+                assert!(result.progress.complete);
                 return (message, number);
             }
-            assert_eq!(wanted(&taken), number + 1);
+            assert_eq!(requested_part(&result), number + 1);
             number += 1;
         }
     }
@@ -169,8 +175,8 @@ impl Pair {
 }
 
 #[test]
-fn what_arrives_is_what_was_sent() {
-    let mut pair = Pair::new();
+fn installed_snapshot_equals_the_senders_state() {
+    let mut pair = TransferFixture::new();
     // The install must remove the receiver's existing data, including its log.
     let transaction = pair.to.begin(Durability::Synced).unwrap();
     let mut tables = transaction.tables();
@@ -184,7 +190,7 @@ fn what_arrives_is_what_was_sent() {
     drop(tables);
     transaction.commit().unwrap();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
     let before = pair.to.image().unwrap();
     let (message, parts) = pair.finish(&offer, 1);
     assert!(parts > 10, "{parts} parts make no series");
@@ -196,47 +202,47 @@ fn what_arrives_is_what_was_sent() {
 }
 
 #[test]
-fn what_is_written_meanwhile_does_not_show() {
-    let mut pair = Pair::new();
+fn writes_during_transfer_are_not_in_the_snapshot() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    let then = pair.from.image().unwrap();
+    pair.receive(announcement);
+    let at_announcement = pair.from.image().unwrap();
     let transaction = pair.from.begin(Durability::Synced).unwrap();
     let later = crate::state::Meta {
         applied_index: 1_000,
-        ..then.meta
+        ..at_announcement.meta
     };
     transaction.tables().put_state(&later).unwrap();
     transaction.commit().unwrap();
     let (message, _) = pair.finish(&offer, 1);
-    assert_eq!(pair.install(&message), then);
+    assert_eq!(pair.install(&message), at_announcement);
 }
 
 #[test]
-fn a_lost_answer_and_a_repeated_part_change_nothing() {
-    let mut pair = Pair::new();
+fn repeated_parts_are_ignored() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
+    pair.receive(announcement);
     for number in [1, 1, 2, 1, 2] {
-        pair.take(part(&offer, number));
+        pair.receive(part(&offer, number));
     }
     let (message, _) = pair.finish(&offer, 3);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn a_broken_transfer_goes_on_where_it_was() {
-    let mut pair = Pair::new();
+fn interrupted_transfer_resumes_at_the_next_part() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
+    pair.receive(announcement);
     for number in 1..=4 {
-        pair.take(part(&offer, number));
+        pair.receive(part(&offer, number));
     }
     assert_eq!(pair.offers.ended(RECEIVER, offer.id, false), None);
     // The same member is now the leader of a later term.
     let (announcement, again) = announce(&mut pair.offers, &pair.from, 6);
     assert_eq!(again.id, offer.id);
-    assert_eq!(wanted(&pair.take(announcement)), 5);
+    assert_eq!(requested_part(&pair.receive(announcement)), 5);
     let (message, _) = pair.finish(&again, 5);
     assert_eq!(message.term, 6);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
@@ -245,43 +251,46 @@ fn a_broken_transfer_goes_on_where_it_was() {
 }
 
 #[test]
-fn another_snapshot_begins_anew() {
-    let mut pair = Pair::new();
+fn different_snapshot_restarts_the_transfer() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
-    let mut others = Offers::new(90, 300);
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
+    let mut others = SnapshotOffers::new(90, 300);
     let (announcement, other) = announce(&mut others, &pair.from, 5);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
-    assert!(pair.take(part(&offer, 2)).progress.refused);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
+    assert!(pair.receive(part(&offer, 2)).progress.refused);
     let (message, _) = pair.finish(&other, 1);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn a_part_that_was_changed_on_the_way_is_asked_for_again() {
-    let mut pair = Pair::new();
+fn corrupted_part_is_requested_again() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
-    let sound = part(&offer, 2);
-    let mut changed = sound.clone();
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
+    let intact = part(&offer, 2);
+    let mut changed = intact.clone();
     changed.rows[0].value = Bytes::from_static(b"other");
-    let mut missing = sound.clone();
+    let mut missing = intact.clone();
     missing.rows.remove(0);
     for broken in [changed, missing] {
-        assert_eq!(wanted(&pair.take(broken)), 2);
+        assert_eq!(requested_part(&pair.receive(broken)), 2);
     }
     let (message, _) = pair.finish(&offer, 2);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn what_is_no_part_is_refused() {
-    let mut pair = Pair::new();
+fn invalid_stale_or_unannounced_parts_are_rejected() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    assert!(pair.take(part(&offer, 1)).progress.refused, "not announced");
-    let rubbish = pb::SnapshotPart {
+    assert!(
+        pair.receive(part(&offer, 1)).progress.refused,
+        "not announced"
+    );
+    let malformed = pb::SnapshotPart {
         message: Bytes::from_static(&[0xff; 9]),
         ..announcement.clone()
     };
@@ -290,20 +299,20 @@ fn what_is_no_part_is_refused() {
         ..announcement.clone()
     };
     let (old, _) = announce(&mut pair.offers, &pair.from, 4);
-    for refused in [rubbish, foreign, old] {
-        assert!(pair.take(refused).progress.refused);
+    for refused in [malformed, foreign, old] {
+        assert!(pair.receive(refused).progress.refused);
     }
-    let up_to_date = Standing {
+    let up_to_date = SnapshotReceiverState {
         applied: 1_000,
-        ..STANDING
+        ..RECEIVER_STATE
     };
-    let busy = Standing {
+    let busy = SnapshotReceiverState {
         installing: true,
-        ..STANDING
+        ..RECEIVER_STATE
     };
-    let take = |inbox: &mut Inbox, standing| {
+    let take = |inbox: &mut SnapshotInbox, receiver_state| {
         inbox
-            .take(announcement.clone(), standing, &pair.to)
+            .receive(announcement.clone(), receiver_state, &pair.to)
             .unwrap()
             .progress
     };
@@ -312,36 +321,36 @@ fn what_is_no_part_is_refused() {
 }
 
 #[test]
-fn a_key_of_no_table_is_refused_and_nothing_of_it_stays() {
-    let mut pair = Pair::new();
+fn invalid_row_is_rejected_and_staging_is_discarded() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement.clone());
-    let rows = vec![crate::storage::part::Row {
+    pair.receive(announcement.clone());
+    let rows = vec![crate::storage::part::RawRow {
         table: crate::storage::part::RowTable::Kv,
         key: Bytes::from_static(b"short"),
         value: Bytes::new(),
     }];
-    let strange = pb::SnapshotPart {
+    let invalid = pb::SnapshotPart {
         checksum: crate::storage::part::checksum(0, &rows),
         rows: crate::storage::part::rows_to_pb(rows),
         ..part(&offer, 1)
     };
-    assert!(pair.take(strange).progress.refused);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
+    assert!(pair.receive(invalid).progress.refused);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
 }
 
 #[test]
-fn what_nobody_continues_is_given_up_on_both_sides() {
-    let mut pair = Pair::new();
+fn idle_transfer_is_dropped_by_sender_and_receiver() {
+    let mut pair = TransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
     for _ in 0..150 {
         pair.offers.tick(10);
-        pair.inbox.tick(STANDING, &pair.to).unwrap();
+        pair.inbox.tick(RECEIVER_STATE, &pair.to).unwrap();
     }
     assert!(pair.offers.lowest_index().is_some(), "it is being sent");
-    assert!(pair.take(part(&offer, 2)).progress.refused);
+    assert!(pair.receive(part(&offer, 2)).progress.refused);
     pair.offers.ended(RECEIVER, offer.id, false);
     for _ in 0..150 {
         pair.offers.tick(10);

@@ -3,18 +3,18 @@
 //! when the entry is applied.
 
 mod deadlines;
-mod login_queue;
+mod planted_login_queue;
 mod reports;
 pub(in crate::node) mod uses;
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
+use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
 use crate::node::proposal::{Proposal, RequestIds};
-use crate::node::token::deadlines::Deadlines;
-use crate::node::token::login_queue::LoginQueue;
-use crate::node::token::reports::Reports;
+use crate::node::token::deadlines::TokenDeadlines;
+use crate::node::token::planted_login_queue::PlantedLoginQueue;
+use crate::node::token::reports::TokenUseReporter;
 use crate::node::token::uses::TokenUses;
-use crate::node::watch::Happened;
+use crate::node::watch::EntryEffects;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{Op, State, Write};
@@ -28,13 +28,13 @@ const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 pub(in crate::node) struct TokenKeeper {
     clock: Clock,
     uses: Arc<TokenUses>,
-    errands: Errands,
-    reports: Reports,
-    deadlines: Deadlines,
-    report: Option<Errand>,
-    expiry: Option<Errand>,
+    proposer: InternalProposer,
+    reports: TokenUseReporter,
+    deadlines: TokenDeadlines,
+    report: Option<InternalProposal>,
+    expiry: Option<InternalProposal>,
     /// Used only by the planted bug `TokenKeeperLockCycle`.
-    logins: LoginQueue,
+    planted_login_queue: PlantedLoginQueue,
 }
 
 impl TokenKeeper {
@@ -47,19 +47,19 @@ impl TokenKeeper {
         TokenKeeper {
             clock,
             uses: Arc::clone(uses),
-            errands: Errands::new(config, request_ids),
-            reports: Reports::new(config.token_ttl),
-            deadlines: Deadlines::new(config.token_ttl),
+            proposer: InternalProposer::new(config, request_ids),
+            reports: TokenUseReporter::new(config.token_ttl),
+            deadlines: TokenDeadlines::new(config.token_ttl),
             report: None,
             expiry: None,
-            logins: LoginQueue::new(),
+            planted_login_queue: PlantedLoginQueue::new(),
         }
     }
 
     /// Records the term in which this member is the leader, or `None` if it is not. A change cancels any expiry
     /// proposal from the earlier term that has not been sent.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if self.deadlines.lead(term) {
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if self.deadlines.set_leader_term(term) {
             self.expiry = None;
         }
     }
@@ -72,11 +72,13 @@ impl TokenKeeper {
 
     /// Planted bug: queues the applied logins for the next tick and waits for free capacity. Only a tick frees
     /// capacity, so the event loop deadlocks if the queue is full.
-    pub(in crate::node) async fn hand_over(&self, happened: &[Happened]) {
+    pub(in crate::node) async fn planted_wait_for_login_queue(&self, effects: &[EntryEffects]) {
         if planted(Bug::TokenKeeperLockCycle) {
-            let writes = happened.iter().flat_map(|happened| &happened.writes);
+            let writes = effects.iter().flat_map(|effects| &effects.writes);
             let is_login = |write: &&Write| matches!(write, Write::Token(_, Some(token)) if token.refresh_count == 0);
-            self.logins.put(writes.filter(is_login).count()).await;
+            self.planted_login_queue
+                .put(writes.filter(is_login).count())
+                .await;
         }
     }
 
@@ -87,7 +89,7 @@ impl TokenKeeper {
         state: &State,
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
-        self.logins.empty();
+        self.planted_login_queue.drain();
         self.applied(state);
         let report = self.report(now, state);
         report.into_iter().chain(self.expire(now, state))
@@ -95,22 +97,26 @@ impl TokenKeeper {
 
     fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
         self.reports.used(now, self.uses.take());
-        match self.report.as_mut().map(Errand::fate) {
+        match self.report.as_mut().map(InternalProposal::status) {
             None => {}
-            Some(Fate::Applied) => self.reports.arrived(),
-            Some(Fate::Unknown) if !self.reports.is_overdue(now) => return None,
-            Some(Fate::Unknown | Fate::Lost) => self.reports.lost(),
+            Some(InternalProposalStatus::Applied) => self.reports.arrived(),
+            Some(InternalProposalStatus::Pending) if !self.reports.is_overdue(now) => return None,
+            Some(InternalProposalStatus::Pending | InternalProposalStatus::Lost) => {
+                self.reports.lost()
+            }
         }
         self.report = None;
         let tokens = self.reports.next(now, |key| state.token(key).is_some())?;
-        let (errand, proposal) = self.errands.begin(Op::TokenRefresh(tokens));
-        self.report = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::TokenRefresh(tokens));
+        self.report = Some(pending);
         Some(proposal)
     }
 
     fn expire(&mut self, now: Duration, state: &State) -> Option<Proposal> {
-        let due = self.deadlines.look(now);
-        if let Some(Fate::Unknown) = self.expiry.as_mut().map(Errand::fate) {
+        let due = self.deadlines.poll(now);
+        if let Some(InternalProposalStatus::Pending) =
+            self.expiry.as_mut().map(InternalProposal::status)
+        {
             return None;
         }
         self.expiry = None;
@@ -119,8 +125,8 @@ impl TokenKeeper {
         if due.is_empty() || planted(Bug::TokenLifetimeB) {
             return None;
         }
-        let (errand, proposal) = self.errands.begin(Op::TokenExpire(due));
-        self.expiry = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::TokenExpire(due));
+        self.expiry = Some(pending);
         Some(proposal)
     }
 }

@@ -15,38 +15,38 @@ const TOKENS_PER_REPORT_MAX: usize = 1024;
 
 /// Tracks which token uses have been reported through the log and which still need a report.
 #[derive(Debug)]
-pub(in crate::node) struct Reports {
+pub(in crate::node) struct TokenUseReporter {
     /// Period after a report during which further uses of the same token need no report.
-    quiet: Duration,
+    cover_period: Duration,
     /// Time after which an unconfirmed report is repeated.
-    patience: Duration,
+    retry_timeout: Duration,
     /// Tokens that have been used and still need a report.
     unreported: BTreeSet<TokenKey>,
     /// Time of each token's last report, while that report still covers new uses.
     reported: BTreeMap<TokenKey, Duration>,
     /// The reports in `reported`, ordered by time. May contain stale entries.
     order: VecDeque<(Duration, TokenKey)>,
-    on_its_way: Option<Report>,
+    in_flight: Option<InFlightReport>,
 }
 
 #[derive(Debug)]
-struct Report {
+struct InFlightReport {
     sent: Duration,
     tokens: Vec<TokenKey>,
 }
 
-impl Reports {
+impl TokenUseReporter {
     /// Creates a reporter for tokens with this `lifetime`.
-    pub(in crate::node) fn new(lifetime: Duration) -> Reports {
-        Reports {
-            quiet: lifetime / 4,
+    pub(in crate::node) fn new(lifetime: Duration) -> TokenUseReporter {
+        TokenUseReporter {
+            cover_period: lifetime / 4,
             // A client that uses its token once per lifetime leaves only a quarter of a lifetime to repeat a lost
             // report.
-            patience: lifetime / 8,
+            retry_timeout: lifetime / 8,
             unreported: BTreeSet::new(),
             reported: BTreeMap::new(),
             order: VecDeque::new(),
-            on_its_way: None,
+            in_flight: None,
         }
     }
 
@@ -57,7 +57,7 @@ impl Reports {
         tokens: impl IntoIterator<Item = TokenKey>,
     ) {
         while let Some((at, key)) = self.order.front().copied()
-            && at + self.quiet <= now
+            && at + self.cover_period <= now
         {
             self.order.pop_front();
             if self.reported.get(&key) == Some(&at) {
@@ -74,16 +74,16 @@ impl Reports {
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
-        lives: impl Fn(&TokenKey) -> bool,
+        exists: impl Fn(&TokenKey) -> bool,
     ) -> Option<Vec<TokenKey>> {
-        if self.on_its_way.is_some() {
+        if self.in_flight.is_some() {
             return None;
         }
         let mut tokens = Vec::new();
         while tokens.len() < TOKENS_PER_REPORT_MAX
             && let Some(key) = self.unreported.pop_first()
         {
-            if lives(&key) {
+            if exists(&key) {
                 tokens.push(key);
             }
         }
@@ -94,7 +94,7 @@ impl Reports {
             self.reported.insert(*key, now);
             self.order.push_back((now, *key));
         }
-        self.on_its_way = Some(Report {
+        self.in_flight = Some(InFlightReport {
             sent: now,
             tokens: tokens.clone(),
         });
@@ -103,18 +103,18 @@ impl Reports {
 
     /// Whether the report in flight has been pending for so long that it counts as lost.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
-        let report = self.on_its_way.as_ref();
-        report.is_some_and(|report| report.sent + self.patience <= now)
+        let report = self.in_flight.as_ref();
+        report.is_some_and(|report| report.sent + self.retry_timeout <= now)
     }
 
     /// Records that the report in flight has been applied.
     pub(in crate::node) fn arrived(&mut self) {
-        self.on_its_way = None;
+        self.in_flight = None;
     }
 
     /// Records that the report in flight has an unknown outcome, so that its tokens are reported again.
     pub(in crate::node) fn lost(&mut self) {
-        for key in self.on_its_way.take().into_iter().flat_map(|r| r.tokens) {
+        for key in self.in_flight.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
             self.unreported.insert(key);
         }
@@ -135,20 +135,20 @@ mod tests {
     }
 
     /// Returns the indices of the tokens reported at time `ms`, in milliseconds.
-    fn next(reports: &mut Reports, ms: u64) -> Vec<u64> {
+    fn next(reports: &mut TokenUseReporter, ms: u64) -> Vec<u64> {
         let tokens = reports.next(Duration::from_millis(ms), |_| true);
         let tokens = tokens.into_iter().flatten();
         tokens.map(|key| key.index).collect()
     }
 
-    fn used(reports: &mut Reports, ms: u64, indices: &[u64]) {
+    fn used(reports: &mut TokenUseReporter, ms: u64, indices: &[u64]) {
         let tokens = indices.iter().map(|index| key(*index));
         reports.used(Duration::from_millis(ms), tokens);
     }
 
     #[test]
-    fn a_token_is_reported_once_in_a_quarter_lifetime() {
-        let mut reports = Reports::new(LIFETIME);
+    fn token_is_reported_at_most_once_per_quarter_lifetime() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[2, 1]);
         assert_eq!(next(&mut reports, 0), [1, 2]);
         reports.arrived();
@@ -163,8 +163,8 @@ mod tests {
     }
 
     #[test]
-    fn uses_wait_while_a_report_is_on_its_way() {
-        let mut reports = Reports::new(LIFETIME);
+    fn new_uses_wait_while_a_report_is_in_flight() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 100, &[2]);
@@ -174,8 +174,8 @@ mod tests {
     }
 
     #[test]
-    fn a_report_that_is_lost_is_made_again_with_what_came_meanwhile() {
-        let mut reports = Reports::new(LIFETIME);
+    fn lost_report_is_repeated_together_with_new_uses() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 500, &[1, 2]);
@@ -190,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn a_report_has_a_limit_and_leaves_out_what_is_gone() {
-        let mut reports = Reports::new(LIFETIME);
+    fn report_size_is_limited_and_deleted_tokens_are_omitted() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         let many: Vec<u64> = (0..=1024).collect();
         used(&mut reports, 0, &many);
         assert_eq!(next(&mut reports, 0).len(), TOKENS_PER_REPORT_MAX);
@@ -205,8 +205,8 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_remembered_beyond_the_quiet_time() {
-        let mut reports = Reports::new(LIFETIME);
+    fn reports_are_evicted_after_their_cover_period() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;
             used(&mut reports, ms, &[round, 100]);

@@ -12,7 +12,7 @@ pub(in crate::node) struct TokenUses(Mutex<BTreeSet<TokenKey>>);
 
 impl TokenUses {
     /// Records that a call has used the token.
-    pub(in crate::node) fn note(&self, key: TokenKey) {
+    pub(in crate::node) fn record(&self, key: TokenKey) {
         self.used().insert(key);
     }
 

@@ -6,21 +6,21 @@ use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 /// Metadata key for the sender's version.
-const OWN: &str = "gatehouse-version";
+const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 
 /// Metadata key for the cluster version, set in the error returned to a member that is too old.
-const CLUSTERS: &str = "gatehouse-cluster-version";
+const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
 /// Adds the sender's `version` to `metadata`.
-pub(in crate::node) fn introduce(version: Version, metadata: &mut MetadataMap) {
+pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
     if !is_earlier_build(version) {
-        put(OWN, version, metadata);
+        put(MEMBER_VERSION_KEY, version, metadata);
     }
 }
 
 /// Returns the sender's version from `metadata`, or the oldest version if it is absent.
 pub(in crate::node) fn version_of(metadata: &MetadataMap) -> Version {
-    get(OWN, metadata).unwrap_or(Version::OLDEST)
+    get(MEMBER_VERSION_KEY, metadata).unwrap_or(Version::OLDEST)
 }
 
 /// Checks that a peer with version `other` is not older than the `cluster` version.
@@ -31,16 +31,16 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
     if other >= cluster {
         return Ok(());
     }
-    let mut refusal = Status::failed_precondition(format!(
+    let mut status = Status::failed_precondition(format!(
         "the member has version {other}, and the cluster has version {cluster}: install that one, or a later one"
     ));
-    put(CLUSTERS, cluster, refusal.metadata_mut());
-    Err(refusal)
+    put(CLUSTER_VERSION_KEY, cluster, status.metadata_mut());
+    Err(status)
 }
 
-/// Returns the cluster version if `refusal` rejects a member of version `own` as too old.
-pub(in crate::node) fn too_high(own: Version, refusal: &Status) -> Option<Version> {
-    let cluster = get(CLUSTERS, refusal.metadata())?;
+/// Returns the cluster version if `status` rejects a member of version `own` as too old.
+pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
+    let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
     (!is_earlier_build(own)).then_some(cluster)
 }
 
@@ -58,25 +58,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_member_is_told_both_versions() {
+    fn rejection_of_an_older_member_names_both_versions() {
         let (old, new) = (Version::OLDEST, Version::CURRENT);
         assert!(admit(new, new).is_ok() && admit(new, old).is_ok());
-        let refusal = admit(old, new).unwrap_err();
+        let status = admit(old, new).unwrap_err();
         for version in [old, new] {
-            assert!(
-                refusal.message().contains(&version.to_string()),
-                "{refusal}"
-            );
+            assert!(status.message().contains(&version.to_string()), "{status}");
         }
-        assert_eq!(too_high(new, &refusal), Some(new));
-        assert_eq!(too_high(new, &Status::failed_precondition("x")), None);
+        assert_eq!(cluster_version_in_error(new, &status), Some(new));
+        assert_eq!(
+            cluster_version_in_error(new, &Status::failed_precondition("x")),
+            None
+        );
     }
 
     #[test]
-    fn whoever_says_no_version_has_the_oldest() {
+    fn missing_version_metadata_means_oldest_version() {
         let mut metadata = MetadataMap::new();
         assert_eq!(version_of(&metadata), Version::OLDEST);
-        introduce(Version::CURRENT, &mut metadata);
+        attach_version(Version::CURRENT, &mut metadata);
         assert_eq!(version_of(&metadata), Version::CURRENT);
     }
 }

@@ -1,7 +1,7 @@
 //! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
+use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
 use crate::node::proposal::{Proposal, RequestIds};
 use crate::state::{Op, State, Version};
 use std::sync::Arc;
@@ -10,9 +10,9 @@ use std::sync::Arc;
 pub(in crate::node) struct VersionKeeper {
     /// This member's version.
     own: Version,
-    errands: Errands,
-    leads: Option<u64>,
-    raising: Option<Errand>,
+    proposer: InternalProposer,
+    leader_term: Option<u64>,
+    raising: Option<InternalProposal>,
 }
 
 impl VersionKeeper {
@@ -23,16 +23,16 @@ impl VersionKeeper {
     ) -> VersionKeeper {
         VersionKeeper {
             own,
-            errands: Errands::new(config, request_ids),
-            leads: None,
+            proposer: InternalProposer::new(config, request_ids),
+            leader_term: None,
             raising: None,
         }
     }
 
     /// Records the term in which this member is the leader, or `None` if it is not.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if term != self.leads {
-            self.leads = term;
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if term != self.leader_term {
+            self.leader_term = term;
             self.raising = None;
         }
     }
@@ -44,19 +44,21 @@ impl VersionKeeper {
         state: &State,
         others: impl FnOnce() -> Option<Version>,
     ) -> Option<Proposal> {
-        if self.leads.is_none() || state.version() >= self.own {
+        if self.leader_term.is_none() || state.version() >= self.own {
             return None;
         }
         let lowest = others()?.min(self.own);
         if lowest <= state.version() {
             return None;
         }
-        if let Some(Fate::Unknown) = self.raising.as_mut().map(Errand::fate) {
+        if let Some(InternalProposalStatus::Pending) =
+            self.raising.as_mut().map(InternalProposal::status)
+        {
             return None;
         }
         tracing::info!(from = %state.version(), to = %lowest, "every member understands a higher version");
-        let (errand, proposal) = self.errands.begin(Op::ClusterVersion(lowest));
-        self.raising = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::ClusterVersion(lowest));
+        self.raising = Some(pending);
         Some(proposal)
     }
 }

@@ -2,40 +2,44 @@
 //! ([`handshake`]), and the leader writes the lowest one to the log as the cluster version ([`keeper`]). Entries that
 //! need a higher version must wait for it. Members older than the cluster version are rejected.
 
-mod alike;
+mod changed_semantics;
 pub(in crate::node) mod handshake;
 pub(in crate::node) mod keeper;
 
 use crate::planted::{Bug, planted};
 use crate::state::{Command, State, Version};
 use crate::wire::entry::{self, EntryError};
-use crate::wire::since;
+use crate::wire::entry_version;
 use bytes::Bytes;
 
 /// Returns the cluster version required before `entry`, the encoding of `command`, may be appended to the log.
-pub(in crate::node) fn needed(state: &State, command: &Command, entry: &Bytes) -> Version {
+pub(in crate::node) fn required_cluster_version(
+    state: &State,
+    command: &Command,
+    entry: &Bytes,
+) -> Version {
     if state.version() >= Version::CURRENT {
         // No check is needed, because the cluster version never decreases. A check could even fail on a leader that has
         // not applied the new version yet.
         return Version::OLDEST;
     }
-    match alike::is_decided_alike(state, &command.caller, &command.op) {
-        true => since::needed(entry),
+    match changed_semantics::applies_identically(state, &command.caller, &command.op) {
+        true => entry_version::required_version(entry),
         false => Version::V0_2,
     }
 }
 
 /// Returns the cluster version required for an internal `entry`. All versions that can decode such an entry apply it
 /// identically.
-pub(in crate::node) fn needed_by_own(state: &State, entry: &Bytes) -> Version {
+pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
-        false => since::needed(entry),
+        false => entry_version::required_version(entry),
     }
 }
 
 /// Whether an entry that requires version `needed` must be rejected because the cluster version in `state` is lower.
-pub(in crate::node) fn is_early(needed: Version, state: &State) -> bool {
+pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bool {
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
@@ -54,7 +58,7 @@ pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,
 ) -> Result<(), EntryError> {
-    let is_newer = || since::needed(&entry::encode(command)) > version;
+    let is_newer = || entry_version::required_version(&entry::encode(command)) > version;
     if is_earlier_build(version) && is_newer() {
         return Err(EntryError::unknown());
     }

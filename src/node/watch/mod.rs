@@ -7,21 +7,21 @@
 
 mod queue;
 
-pub use queue::News;
+pub use queue::WatchUpdate;
 
 use super::View;
 use crate::planted::{Bug, planted};
-use crate::platform::Setter;
+use crate::platform::ValueSetter;
 use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, Write};
 use bytes::Bytes;
-use queue::Queue;
+use queue::WatchQueue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// Effects of one applied entry that are relevant to watches.
-pub(super) struct Happened {
+pub(super) struct EntryEffects {
     /// The entry's writes.
     pub(super) writes: Vec<Write>,
     /// The state after the entry, if the entry changed auth.
@@ -29,7 +29,7 @@ pub(super) struct Happened {
 }
 
 /// Counts of open watches and undelivered events, for metrics.
-pub(crate) struct Census {
+pub(crate) struct WatchStats {
     pub(crate) streams: usize,
     pub(crate) watches: usize,
     /// Number of watches that have fallen behind and read from the store.
@@ -42,42 +42,42 @@ pub(crate) struct Census {
 pub struct Watches {
     /// Whether auth changes cancel watches that lose their permission (`--watch-auth`).
     rechecks: bool,
-    open: Mutex<Open>,
+    registry: Mutex<WatchRegistry>,
 }
 
-struct Open {
+struct WatchRegistry {
     /// Newest view whose changes have all been queued.
     view: Arc<View>,
     /// Next id for a stream or a watch. Ids are never reused.
-    next: u64,
-    watches: BTreeMap<u64, Watch>,
+    next_id: u64,
+    watches: BTreeMap<u64, RegisteredWatch>,
     /// Ids of single-key watches, by key.
-    of_key: BTreeMap<Bytes, BTreeSet<u64>>,
+    by_key: BTreeMap<Bytes, BTreeSet<u64>>,
     /// Ids of range watches.
-    of_range: BTreeSet<u64>,
-    streams: BTreeMap<u64, Stream>,
+    range_watches: BTreeSet<u64>,
+    streams: BTreeMap<u64, RegisteredStream>,
 }
 
-struct Watch {
+struct RegisteredWatch {
     stream: u64,
     caller: Caller,
     range: RawRange,
-    queue: Queue,
+    queue: WatchQueue,
 }
 
-struct Stream {
-    signals: Arc<Signals>,
+struct RegisteredStream {
+    signals: Arc<WatchStreamSignals>,
     /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
     /// Ids of the stream's watches that have an update to fetch.
-    news: BTreeSet<u64>,
+    ready: BTreeSet<u64>,
     /// Whether every auth change also wakes the stream.
-    hears_of_auth: bool,
+    wakes_on_auth_change: bool,
 }
 
 /// Signals to the task that serves a stream.
 #[derive(Default)]
-struct Signals {
+struct WatchStreamSignals {
     wake: Notify,
     /// See [`WatchStream::has_missed_auth_changes`].
     missed_auth_changes: AtomicBool,
@@ -87,12 +87,12 @@ impl Watches {
     pub(super) fn new(view: Arc<View>, rechecks: bool) -> Watches {
         Watches {
             rechecks,
-            open: Mutex::new(Open {
+            registry: Mutex::new(WatchRegistry {
                 view,
-                next: 1,
+                next_id: 1,
                 watches: BTreeMap::new(),
-                of_key: BTreeMap::new(),
-                of_range: BTreeSet::new(),
+                by_key: BTreeMap::new(),
+                range_watches: BTreeSet::new(),
                 streams: BTreeMap::new(),
             }),
         }
@@ -103,95 +103,95 @@ impl Watches {
     /// first.
     pub(super) fn announce(
         &self,
-        happened: Vec<Happened>,
+        effects: Vec<EntryEffects>,
         installed: bool,
         view: Arc<View>,
-        published: &Setter<Arc<View>>,
+        published: &ValueSetter<Arc<View>>,
     ) {
-        let mut open = self.open();
+        let mut registry = self.lock();
         if installed {
-            open.jump(&view.state, self.rechecks);
+            registry.skip_to_snapshot(&view.state, self.rechecks);
         }
-        for Happened { writes, auth } in happened {
+        for EntryEffects { writes, auth } in effects {
             for write in writes {
                 if let Write::Kv(at, record) = write {
-                    open.changed(at, &record);
+                    registry.changed(at, &record);
                     if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
-                        open.changed(at, &record);
+                        registry.changed(at, &record);
                     }
                 }
             }
             if let Some(state) = auth {
-                open.tell_of_auth();
+                registry.notify_auth_change();
                 if self.rechecks {
                     let revision = state.meta().kv_revision;
-                    open.recheck(&state, revision);
+                    registry.recheck(&state, revision);
                 }
             }
         }
-        let before = std::mem::replace(&mut open.view, Arc::clone(&view));
+        let before = std::mem::replace(&mut registry.view, Arc::clone(&view));
         published.set(view);
-        drop(open);
+        drop(registry);
         // Drop the old view outside the lock, because the last holder of a view frees its data.
         drop(before);
     }
 
     /// Creates a watch stream without watches. Dropping the stream closes all its watches.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
-        let signals = Arc::<Signals>::default();
-        let mut open = self.open();
-        let number = open.number();
-        let stream = Stream {
+        let signals = Arc::<WatchStreamSignals>::default();
+        let mut registry = self.lock();
+        let number = registry.allocate_id();
+        let stream = RegisteredStream {
             signals: Arc::clone(&signals),
             watches: BTreeSet::new(),
-            news: BTreeSet::new(),
-            hears_of_auth: false,
+            ready: BTreeSet::new(),
+            wakes_on_auth_change: false,
         };
-        open.streams.insert(number, stream);
-        drop(open);
+        registry.streams.insert(number, stream);
+        drop(registry);
         WatchStream {
             watches: Arc::clone(self),
-            number,
+            id: number,
             signals,
         }
     }
 
     /// Returns the current counts of streams, watches and queued changes.
-    pub(crate) fn census(&self) -> Census {
-        let open = self.open();
-        let queues = || open.watches.values().map(|watch| &watch.queue);
-        Census {
-            streams: open.streams.len(),
-            watches: open.watches.len(),
+    pub(crate) fn stats(&self) -> WatchStats {
+        let registry = self.lock();
+        let queues = || registry.watches.values().map(|watch| &watch.queue);
+        WatchStats {
+            streams: registry.streams.len(),
+            watches: registry.watches.len(),
             slow: queues().filter(|queue| queue.is_behind()).count(),
-            pending: queues().map(Queue::len).sum(),
+            pending: queues().map(WatchQueue::len).sum(),
         }
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
+    fn lock(&self) -> MutexGuard<'_, WatchRegistry> {
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Open {
-    fn number(&mut self) -> u64 {
-        let number = self.next;
-        self.next += 1;
+impl WatchRegistry {
+    fn allocate_id(&mut self) -> u64 {
+        let number = self.next_id;
+        self.next_id += 1;
         number
     }
 
     fn changed(&mut self, at: KvRevision, record: &KvRecord) {
-        let single = self.of_key.get(&record.key).into_iter().flatten();
+        let single = self.by_key.get(&record.key).into_iter().flatten();
         let watches = &self.watches;
         let in_range = |number: &&u64| watches[*number].range.contains(&record.key);
-        let ranges = self.of_range.iter().filter(in_range);
+        let ranges = self.range_watches.iter().filter(in_range);
         let numbers: Vec<u64> = single.chain(ranges).copied().collect();
         for number in numbers {
             if let Some(watch) = self.watches.get_mut(&number)
                 && watch.queue.push(at, record)
             {
-                tell(&mut self.streams, watch.stream, number);
+                mark_ready(&mut self.streams, watch.stream, number);
             }
         }
     }
@@ -205,23 +205,23 @@ impl Open {
             if let Err(reason) = state.permit_open_watch(&watch.caller, &watch.range)
                 && watch.queue.end(revision, reason)
             {
-                tell(&mut self.streams, watch.stream, *number);
+                mark_ready(&mut self.streams, watch.stream, *number);
             }
         }
     }
 
-    fn tell_of_auth(&self) {
+    fn notify_auth_change(&self) {
         let streams = self.streams.values();
-        for stream in streams.filter(|stream| stream.hears_of_auth) {
+        for stream in streams.filter(|stream| stream.wakes_on_auth_change) {
             stream.signals.wake.notify_one();
         }
     }
 
     /// Handles a snapshot install. The changes between the last view and the snapshot were never queued, so watches
     /// must read them from the store.
-    fn jump(&mut self, state: &State, rechecks: bool) {
+    fn skip_to_snapshot(&mut self, state: &State, rechecks: bool) {
         let seen = self.view.state.meta().kv_revision;
-        self.tell_of_auth();
+        self.notify_auth_change();
         if rechecks {
             self.recheck(state, seen);
         }
@@ -239,7 +239,7 @@ impl Open {
                     .store(true, Ordering::Release);
             }
             watch.queue.fall_behind(seen + 1);
-            tell(&mut self.streams, watch.stream, *number);
+            mark_ready(&mut self.streams, watch.stream, *number);
         }
     }
 
@@ -247,23 +247,23 @@ impl Open {
         let Some(watch) = self.watches.remove(&number) else {
             return;
         };
-        self.of_range.remove(&number);
-        if let Some(others) = self.of_key.get_mut(&watch.range.key) {
+        self.range_watches.remove(&number);
+        if let Some(others) = self.by_key.get_mut(&watch.range.key) {
             others.remove(&number);
             if others.is_empty() {
-                self.of_key.remove(&watch.range.key);
+                self.by_key.remove(&watch.range.key);
             }
         }
         if let Some(stream) = self.streams.get_mut(&watch.stream) {
             stream.watches.remove(&number);
-            stream.news.remove(&number);
+            stream.ready.remove(&number);
         }
     }
 }
 
-fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
+fn mark_ready(streams: &mut BTreeMap<u64, RegisteredStream>, stream: u64, watch: u64) {
     if let Some(stream) = streams.get_mut(&stream) {
-        stream.news.insert(watch);
+        stream.ready.insert(watch);
         stream.signals.wake.notify_one();
     }
 }
@@ -271,8 +271,8 @@ fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
 /// The watches of one client stream.
 pub struct WatchStream {
     watches: Arc<Watches>,
-    number: u64,
-    signals: Arc<Signals>,
+    id: u64,
+    signals: Arc<WatchStreamSignals>,
 }
 
 impl WatchStream {
@@ -284,33 +284,33 @@ impl WatchStream {
         range: RawRange,
         start: i64,
     ) -> (Arc<View>, Result<u64, ApplyError>) {
-        let mut open = self.watches.open();
-        let view = Arc::clone(&open.view);
-        if let Err(refusal) = view.state.permit_watch(&caller, &range) {
-            return (view, Err(refusal));
+        let mut registry = self.watches.lock();
+        let view = Arc::clone(&registry.view);
+        if let Err(error) = view.state.permit_watch(&caller, &range) {
+            return (view, Err(error));
         }
         let revision = view.state.meta().kv_revision;
-        let number = open.number();
-        let mut queue = Queue::default();
-        queue.not_before(start);
+        let number = registry.allocate_id();
+        let mut queue = WatchQueue::default();
+        queue.set_start_revision(start);
         if start > 0 && start <= revision {
             queue.fall_behind(start);
-            tell(&mut open.streams, self.number, number);
+            mark_ready(&mut registry.streams, self.id, number);
         }
         if range.is_single() {
             let key = range.key.clone();
-            open.of_key.entry(key).or_default().insert(number);
+            registry.by_key.entry(key).or_default().insert(number);
         } else {
-            open.of_range.insert(number);
+            registry.range_watches.insert(number);
         }
-        let watch = Watch {
-            stream: self.number,
+        let watch = RegisteredWatch {
+            stream: self.id,
             caller,
             range,
             queue,
         };
-        open.watches.insert(number, watch);
-        if let Some(stream) = open.streams.get_mut(&self.number) {
+        registry.watches.insert(number, watch);
+        if let Some(stream) = registry.streams.get_mut(&self.id) {
             stream.watches.insert(number);
         }
         (view, Ok(number))
@@ -318,8 +318,8 @@ impl WatchStream {
 
     /// Makes [`WatchStream::wait`] also return after every auth change.
     pub fn hear_of_auth(&self) {
-        if let Some(stream) = self.watches.open().streams.get_mut(&self.number) {
-            stream.hears_of_auth = true;
+        if let Some(stream) = self.watches.lock().streams.get_mut(&self.id) {
+            stream.wakes_on_auth_change = true;
         }
     }
 
@@ -332,7 +332,7 @@ impl WatchStream {
 
     /// Closes a watch. An unknown id is ignored.
     pub fn close(&self, watch: u64) {
-        self.watches.open().close(watch);
+        self.watches.lock().close(watch);
     }
 
     /// Waits until a watch of this stream may have an update.
@@ -341,12 +341,12 @@ impl WatchStream {
     }
 
     /// Removes and returns the pending update of one watch, with the watch's id.
-    pub fn news(&self) -> Option<(u64, News)> {
-        let mut open = self.watches.open();
-        let stream = open.streams.get_mut(&self.number)?;
-        let number = stream.news.pop_first()?;
-        let view = Arc::clone(&open.view);
-        let watch = open.watches.get_mut(&number)?;
+    pub fn news(&self) -> Option<(u64, WatchUpdate)> {
+        let mut registry = self.watches.lock();
+        let stream = registry.streams.get_mut(&self.id)?;
+        let number = stream.ready.pop_first()?;
+        let view = Arc::clone(&registry.view);
+        let watch = registry.watches.get_mut(&number)?;
         Some((number, watch.queue.take(view)))
     }
 
@@ -355,36 +355,36 @@ impl WatchStream {
     /// # Errors
     /// Returns the newest view if it already contains `revision`. The watch must then continue reading from that view.
     pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<View>> {
-        let mut open = self.watches.open();
-        let view = Arc::clone(&open.view);
+        let mut registry = self.watches.lock();
+        let view = Arc::clone(&registry.view);
         if view.state.meta().kv_revision >= revision {
             return Err(view);
         }
-        if let Some(watch) = open.watches.get_mut(&watch) {
-            watch.queue.go_on();
+        if let Some(watch) = registry.watches.get_mut(&watch) {
+            watch.queue.resume();
         }
         Ok(())
     }
 
     /// Returns the revision for a progress notification, or `None` if a watch of this stream has an unfetched update.
     pub fn progress(&self) -> Option<i64> {
-        let open = self.watches.open();
-        let has_news = !open.streams.get(&self.number)?.news.is_empty();
-        (!has_news).then(|| open.view.state.meta().kv_revision)
+        let registry = self.watches.lock();
+        let has_updates = !registry.streams.get(&self.id)?.ready.is_empty();
+        (!has_updates).then(|| registry.view.state.meta().kv_revision)
     }
 
     /// Returns the newest view whose changes have all been queued for watches.
     pub fn view(&self) -> Arc<View> {
-        Arc::clone(&self.watches.open().view)
+        Arc::clone(&self.watches.lock().view)
     }
 }
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        let mut open = self.watches.open();
-        let stream = open.streams.remove(&self.number);
+        let mut registry = self.watches.lock();
+        let stream = registry.streams.remove(&self.id);
         for number in stream.into_iter().flat_map(|stream| stream.watches) {
-            open.close(number);
+            registry.close(number);
         }
     }
 }

@@ -14,7 +14,7 @@ const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 const BYTES_MAX: usize = 1 << 20;
 
 /// Pending update of one watch: its queued changes, and whether it has fallen behind or been cancelled.
-pub struct News {
+pub struct WatchUpdate {
     /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
     /// Revision from which the watch must read the store, until it calls [`super::WatchStream::caught_up`]; `None` if
@@ -27,7 +27,7 @@ pub struct News {
 }
 
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct WatchQueue {
     changes: Vec<(KvRevision, KvRecord)>,
     bytes: usize,
     /// Start revision of the watch. Earlier changes are skipped.
@@ -35,20 +35,24 @@ pub(super) struct Queue {
     /// Revision from which the watch must read the store, until the stream fetches this update.
     behind: Option<i64>,
     /// Whether the stream has fetched `behind` and is reading from the store.
-    reads: bool,
+    is_reading_store: bool,
     ended: Option<(i64, ApplyError)>,
 }
 
-impl Queue {
+impl WatchQueue {
     /// Skips all changes before `revision`.
-    pub(super) fn not_before(&mut self, revision: i64) {
+    pub(super) fn set_start_revision(&mut self, revision: i64) {
         self.from = revision;
     }
 
     /// Queues a change, or falls behind if the queue is full. Returns true if the stream has an update to fetch as a
     /// result.
     pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
-        if self.ended.is_some() || self.behind.is_some() || self.reads || at.main < self.from {
+        if self.ended.is_some()
+            || self.behind.is_some()
+            || self.is_reading_store
+            || at.main < self.from
+        {
             return false;
         }
         let bytes = record.key.len() + record.value.len();
@@ -71,7 +75,7 @@ impl Queue {
             true => revision,
             false => revision.max(self.from),
         };
-        if self.behind.is_none() && !self.reads {
+        if self.behind.is_none() && !self.is_reading_store {
             // The changes of one revision must be delivered together.
             self.changes.retain(|(at, _)| at.main < revision);
             self.behind = Some(revision);
@@ -98,14 +102,14 @@ impl Queue {
 
     /// Whether the watch must read from the store, or is doing so.
     pub(super) fn is_behind(&self) -> bool {
-        self.behind.is_some() || self.reads
+        self.behind.is_some() || self.is_reading_store
     }
 
-    pub(super) fn take(&mut self, view: Arc<View>) -> News {
+    pub(super) fn take(&mut self, view: Arc<View>) -> WatchUpdate {
         self.bytes = 0;
         let behind = self.behind.take();
-        self.reads |= behind.is_some();
-        News {
+        self.is_reading_store |= behind.is_some();
+        WatchUpdate {
             changes: std::mem::take(&mut self.changes),
             behind,
             ended: self.ended.clone(),
@@ -114,19 +118,19 @@ impl Queue {
     }
 
     /// Resumes queueing after the watch has read all missed changes from the store.
-    pub(super) fn go_on(&mut self) {
-        self.reads = false;
+    pub(super) fn resume(&mut self) {
+        self.is_reading_store = false;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Queue;
+    use super::WatchQueue;
 
     #[test]
-    fn a_jump_of_the_state_leaves_out_what_comes_before_the_start() {
-        let mut queue = Queue::default();
-        queue.not_before(33);
+    fn falling_behind_never_rewinds_before_the_start_revision() {
+        let mut queue = WatchQueue::default();
+        queue.set_start_revision(33);
         queue.fall_behind(8);
         assert_eq!(queue.behind, Some(33));
     }

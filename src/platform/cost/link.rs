@@ -54,7 +54,7 @@ impl Link {
 }
 
 /// A stream whose incoming bytes are rate-limited by a [`Link`], if it has one.
-pub(crate) struct Throttled<S> {
+pub(crate) struct ThrottledStream<S> {
     stream: S,
     link: Option<Link>,
     packet: Bytes,
@@ -62,9 +62,9 @@ pub(crate) struct Throttled<S> {
     arrival: Option<Sleep>,
 }
 
-impl<S> Throttled<S> {
-    pub(super) fn new(stream: S, link: Option<Link>) -> Throttled<S> {
-        Throttled {
+impl<S> ThrottledStream<S> {
+    pub(super) fn new(stream: S, link: Option<Link>) -> ThrottledStream<S> {
+        ThrottledStream {
             stream,
             link,
             packet: Bytes::new(),
@@ -73,7 +73,7 @@ impl<S> Throttled<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ThrottledStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -102,7 +102,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Throttled<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ThrottledStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -28,7 +28,7 @@ mod real {
 
 #[cfg(simulated)]
 mod simulated {
-    use super::link::{Link, Throttled};
+    use super::link::{Link, ThrottledStream};
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
@@ -36,7 +36,7 @@ mod simulated {
     use tokio::net::TcpStream;
 
     /// A TCP stream that receives no faster than its link allows.
-    pub(crate) type Socket = Throttled<TcpStream>;
+    pub(crate) type Socket = ThrottledStream<TcpStream>;
 
     thread_local! {
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), Link>> = RefCell::default();
@@ -76,7 +76,7 @@ mod simulated {
         let link = ends.and_then(|(from, to)| {
             LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned())
         });
-        Throttled::new(stream, link)
+        ThrottledStream::new(stream, link)
     }
 
     /// Sleeps for the CPU time that the member needs to process `rows` rows.

@@ -1,6 +1,6 @@
 //! The writes to a simulated file between two syncs.
 
-use crate::platform::seeded::Seeded;
+use crate::platform::seeded_rng::SeededRng;
 
 /// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
@@ -8,13 +8,13 @@ const SECTOR: usize = 512;
 /// The operations on a file between two syncs, in order. Their data shares one buffer, so a reused batch does not
 /// allocate. A small commit makes seven writes of 25 kB in total.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
-    operations: Vec<Operation>,
+pub(super) struct WriteBatch {
+    operations: Vec<FileOperation>,
     bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Operation {
+enum FileOperation {
     /// Writes `len` bytes, taken from `start` in the batch's buffer, at `offset` in the file.
     Write {
         offset: usize,
@@ -24,11 +24,11 @@ enum Operation {
     SetLen(usize),
 }
 
-impl Batch {
+impl WriteBatch {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(data);
-        self.operations.push(Operation::Write {
+        self.operations.push(FileOperation::Write {
             offset,
             start,
             len: data.len(),
@@ -36,7 +36,7 @@ impl Batch {
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
-        self.operations.push(Operation::SetLen(len));
+        self.operations.push(FileOperation::SetLen(len));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -52,36 +52,36 @@ impl Batch {
     pub(super) fn apply(&self, disk: &mut Vec<u8>) {
         for operation in &self.operations {
             match *operation {
-                Operation::Write { offset, start, len } => {
+                FileOperation::Write { offset, start, len } => {
                     write(disk, offset, &self.bytes[start..start + len]);
                 }
-                Operation::SetLen(len) => disk.resize(len, 0),
+                FileOperation::SetLen(len) => disk.resize(len, 0),
             }
         }
     }
 
     /// Returns the part of the batch that survives a power cut. Each operation is randomly lost, complete, or applied
     /// to some of its sectors only.
-    pub(super) fn torn(&self, chance: &mut Seeded) -> Batch {
-        let mut torn = Batch::default();
+    pub(super) fn torn(&self, rng: &mut SeededRng) -> WriteBatch {
+        let mut torn = WriteBatch::default();
         for operation in &self.operations {
             match *operation {
-                Operation::Write { offset, start, len } => {
+                FileOperation::Write { offset, start, len } => {
                     let data = &self.bytes[start..start + len];
-                    match chance.below(3) {
+                    match rng.below(3) {
                         0 => {}
                         1 => torn.write(offset, data),
                         _ => {
                             for sector in sectors(offset, data) {
-                                if chance.coin() {
+                                if rng.coin_flip() {
                                     torn.write(sector.0, sector.1);
                                 }
                             }
                         }
                     }
                 }
-                Operation::SetLen(len) => {
-                    if chance.coin() {
+                FileOperation::SetLen(len) => {
+                    if rng.coin_flip() {
                         torn.set_len(len);
                     }
                 }

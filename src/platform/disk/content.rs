@@ -1,45 +1,45 @@
 //! The bytes of one file on a simulated disk.
 
-use super::batch::{Batch, write};
-use super::space::{BLOCK, Space};
-use crate::platform::seeded::Seeded;
+use super::batch::{WriteBatch, write};
+use super::space::{AllocatedBlocks, BLOCK};
+use crate::platform::seeded_rng::SeededRng;
 
 #[derive(Debug, Default)]
-pub(super) struct Content {
+pub(super) struct SimFileContent {
     /// The bytes that reads return.
-    pub(super) view: Vec<u8>,
+    pub(super) visible: Vec<u8>,
     /// The bytes that survive a power cut.
     pub(super) durable: Vec<u8>,
     /// The operations since the last sync.
-    pub(super) open: Batch,
-    pub(super) space: Space,
+    pub(super) unsynced: WriteBatch,
+    pub(super) space: AllocatedBlocks,
 }
 
-impl Content {
+impl SimFileContent {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
-        write(&mut self.view, offset, data);
-        self.open.write(offset, data);
+        write(&mut self.visible, offset, data);
+        self.unsynced.write(offset, data);
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
         self.space.truncate(len);
-        self.view.resize(len, 0);
-        self.open.set_len(len);
+        self.visible.resize(len, 0);
+        self.unsynced.set_len(len);
     }
 
     /// Corrupts one byte of the `nth` allocated block, in both the durable and the visible bytes. Returns `false` if
     /// the block is beyond the end of the durable bytes.
-    pub(super) fn rot(&mut self, nth: usize, chance: &mut Seeded) -> bool {
+    pub(super) fn corrupt_block(&mut self, nth: usize, rng: &mut SeededRng) -> bool {
         let start = self.space.start_of(nth);
         let len = self.durable.len().saturating_sub(start).min(BLOCK);
         if len == 0 {
             return false;
         }
-        let within = usize::try_from(chance.below(len as u64)).expect("less than a block");
+        let within = usize::try_from(rng.below(len as u64)).expect("less than a block");
         // The mask is never 0, so the byte always changes.
-        let bits = u8::try_from(chance.below(255) + 1).expect("1 to 255");
+        let bits = u8::try_from(rng.below(255) + 1).expect("1 to 255");
         self.durable[start + within] ^= bits;
-        if let Some(byte) = self.view.get_mut(start + within) {
+        if let Some(byte) = self.visible.get_mut(start + within) {
             *byte ^= bits;
         }
         true

@@ -12,25 +12,25 @@ pub const REPLACE: &str = "remove the member from its cluster, add it anew, and 
                            --initial-cluster-state existing";
 
 /// Number of leading bytes that are checked to detect a blank file. They include redb's magic number.
-const BEGINNING_BYTES: usize = 64;
+const BLANK_CHECK_BYTES: usize = 64;
 
 /// Opens the database file.
 ///
-/// A missing file is created under a temporary name, along with any missing directories, and [`keep`] renames it later.
+/// A missing file is created under a temporary name, along with any missing directories, and [`mark_initialised`] renames it later.
 /// A blank file under the final name is therefore damaged, and is rejected instead of being treated as new. Only the
 /// owner can read a created file, because it holds password hashes.
 pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
-    named(path, || {
+    with_path_context(path, || {
         if path.try_exists()? {
             let backend = open_locked(path)?;
-            refuse_blank(&backend)?;
+            reject_blank(&backend)?;
             // Remove the file that an interrupted defragmentation may have left.
-            remove(&unfinished(path))?;
+            remove(&temporary_path(path))?;
             return Ok(backend);
         }
-        let unfinished = unfinished(path);
+        let temporary = temporary_path(path);
         private_directory().create(directory(path))?;
-        let backend = open_locked(&unfinished)?;
+        let backend = open_locked(&temporary)?;
         // Discard the contents left by an interrupted first start. None of it was ever acknowledged.
         backend.set_len(0)?;
         Ok(backend)
@@ -38,8 +38,8 @@ pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
 }
 
 /// Opens or creates an auxiliary file next to the database file.
-pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
-    named(path, || {
+pub(super) fn open_auxiliary(path: &Path) -> io::Result<FileBackend> {
+    with_path_context(path, || {
         let is_new = !path.try_exists()?;
         let backend = open_locked(path)?;
         if is_new {
@@ -51,18 +51,18 @@ pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
 
 /// Renames a file created by [`open`] to its final name, once the database in it is complete. Does nothing if the final
 /// name exists.
-pub(super) fn keep(path: &Path) -> io::Result<()> {
-    if named(path, || path.try_exists())? {
+pub(super) fn mark_initialised(path: &Path) -> io::Result<()> {
+    if with_path_context(path, || path.try_exists())? {
         return Ok(());
     }
     replace(path)
 }
 
 /// Opens an empty temporary file that [`replace`] can rename to the database file.
-pub(super) fn open_second(path: &Path) -> io::Result<FileBackend> {
-    let unfinished = unfinished(path);
-    named(&unfinished, || {
-        let backend = open_locked(&unfinished)?;
+pub(super) fn open_replacement(path: &Path) -> io::Result<FileBackend> {
+    let temporary = temporary_path(path);
+    with_path_context(&temporary, || {
+        let backend = open_locked(&temporary)?;
         backend.set_len(0)?;
         Ok(backend)
     })
@@ -70,8 +70,8 @@ pub(super) fn open_second(path: &Path) -> io::Result<FileBackend> {
 
 /// Renames the temporary file to `path`, replacing any existing file.
 pub(super) fn replace(path: &Path) -> io::Result<()> {
-    named(path, || {
-        std::fs::rename(unfinished(path), path)?;
+    with_path_context(path, || {
+        std::fs::rename(temporary_path(path), path)?;
         // Sync the directory, so that the rename also survives a power cut.
         File::open(directory(path))?.sync_all()
     })
@@ -79,8 +79,8 @@ pub(super) fn replace(path: &Path) -> io::Result<()> {
 
 /// Removes the temporary file, if it exists.
 pub(super) fn discard(path: &Path) -> io::Result<()> {
-    let unfinished = unfinished(path);
-    named(&unfinished, || remove(&unfinished))
+    let temporary = temporary_path(path);
+    with_path_context(&temporary, || remove(&temporary))
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -90,7 +90,10 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-pub(super) fn named<T>(path: &Path, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub(super) fn with_path_context<T>(
+    path: &Path,
+    act: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
     act().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
@@ -100,7 +103,7 @@ pub(super) fn directory(path: &Path) -> &Path {
         .unwrap_or(Path::new("."))
 }
 
-fn unfinished(path: &Path) -> PathBuf {
+fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     name.into()
@@ -118,8 +121,8 @@ fn open_locked(path: &Path) -> io::Result<FileBackend> {
     FileBackend::new(file).map_err(io::Error::other)
 }
 
-fn refuse_blank(backend: &FileBackend) -> io::Result<()> {
-    let mut beginning = [0; BEGINNING_BYTES];
+fn reject_blank(backend: &FileBackend) -> io::Result<()> {
+    let mut beginning = [0; BLANK_CHECK_BYTES];
     let len = backend.len()?;
     let read = beginning
         .len()
@@ -128,11 +131,11 @@ fn refuse_blank(backend: &FileBackend) -> io::Result<()> {
     if beginning.iter().any(|byte| *byte != 0) {
         return Ok(());
     }
-    let what = format!(
+    let message = format!(
         "the file has {len} bytes and begins with zeros, so it has lost what it held; restore it, or \
          {REPLACE}"
     );
-    Err(io::Error::new(io::ErrorKind::InvalidData, what))
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 fn private_directory() -> DirBuilder {

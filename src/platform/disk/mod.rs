@@ -5,9 +5,11 @@ mod backend;
 mod batch;
 #[cfg(simulated)]
 mod content;
-#[cfg(simulated)]
-mod failing;
 mod file;
+#[cfg(simulated)]
+mod injected_errors;
+#[cfg(simulated)]
+mod interrupted_creation;
 mod register;
 #[cfg(simulated)]
 mod sim_disk;
@@ -20,13 +22,11 @@ mod sim_register;
 mod slot;
 #[cfg(simulated)]
 mod space;
-#[cfg(simulated)]
-mod unfinished;
 
 pub use backend::Backend;
-#[cfg(simulated)]
-pub use failing::DiskOperation;
 pub use file::REPLACE;
+#[cfg(simulated)]
+pub use injected_errors::DiskOperation;
 pub use register::Register;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
@@ -51,10 +51,10 @@ const BLOBS_EXTENSION: &str = "blobs";
 
 /// The disk of one member. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct Disk(Medium);
+pub struct Disk(DiskMedium);
 
 #[derive(Clone, Debug)]
-enum Medium {
+enum DiskMedium {
     File(PathBuf),
     #[cfg(simulated)]
     Simulated(SimDisk),
@@ -63,9 +63,9 @@ enum Medium {
 impl fmt::Display for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Medium::File(path) => path.display().fmt(f),
+            DiskMedium::File(path) => path.display().fmt(f),
             #[cfg(simulated)]
-            Medium::Simulated(_) => f.write_str("simulated disk"),
+            DiskMedium::Simulated(_) => f.write_str("simulated disk"),
         }
     }
 }
@@ -74,13 +74,13 @@ impl Disk {
     /// Creates a disk whose database is the file at `path`. The file and any missing directories are created on first
     /// open.
     pub fn file(path: PathBuf) -> Disk {
-        Disk(Medium::File(path))
+        Disk(DiskMedium::File(path))
     }
 
     /// Creates a disk backed by a [`SimDisk`].
     #[cfg(simulated)]
     pub fn simulated(disk: SimDisk) -> Disk {
-        Disk(Medium::Simulated(disk))
+        Disk(DiskMedium::Simulated(disk))
     }
 
     /// Opens the database file for redb: `Database::builder().create_with_backend(disk.backend()?)`.
@@ -90,14 +90,14 @@ impl Disk {
     ///
     /// # Errors
     /// The error names the file. Its kind is `ResourceBusy` if another process has the file open, and `InvalidData` if
-    /// the file is blank although it was once complete ([`Disk::keep`]).
+    /// the file is blank although it was once complete ([`Disk::mark_initialised`]).
     pub fn backend(&self) -> io::Result<Backend> {
         match &self.0 {
-            Medium::File(path) => Ok(Backend::new(file::open(path)?)),
+            DiskMedium::File(path) => Ok(Backend::new(file::open(path)?)),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => {
+            DiskMedium::Simulated(disk) => {
                 let backend = Backend::new(SimFile::store(disk));
-                unfinished::discard(&backend)?;
+                interrupted_creation::discard(&backend)?;
                 Ok(backend)
             }
         }
@@ -110,12 +110,12 @@ impl Disk {
     /// Returns an I/O error that names the file.
     pub fn journal(&self) -> io::Result<Backend> {
         match &self.0 {
-            Medium::File(path) => {
-                let journal = file::open_beside(&path.with_extension(JOURNAL_EXTENSION))?;
+            DiskMedium::File(path) => {
+                let journal = file::open_auxiliary(&path.with_extension(JOURNAL_EXTENSION))?;
                 Ok(Backend::new(journal))
             }
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::journal(disk))),
+            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::journal(disk))),
         }
     }
 
@@ -125,12 +125,12 @@ impl Disk {
     /// Returns an I/O error that names the file.
     pub fn blobs(&self) -> io::Result<Backend> {
         match &self.0 {
-            Medium::File(path) => {
-                let blobs = file::open_beside(&path.with_extension(BLOBS_EXTENSION))?;
+            DiskMedium::File(path) => {
+                let blobs = file::open_auxiliary(&path.with_extension(BLOBS_EXTENSION))?;
                 Ok(Backend::new(blobs))
             }
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::blobs(disk))),
+            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::blobs(disk))),
         }
     }
 
@@ -139,11 +139,11 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn second(&self) -> io::Result<Backend> {
+    pub fn open_replacement(&self) -> io::Result<Backend> {
         match &self.0 {
-            Medium::File(path) => Ok(Backend::new(file::open_second(path)?)),
+            DiskMedium::File(path) => Ok(Backend::new(file::open_replacement(path)?)),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::nameless(disk))),
+            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::unnamed(disk))),
         }
     }
 
@@ -155,9 +155,9 @@ impl Disk {
     /// start.
     pub fn replace(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::replace(path),
+            DiskMedium::File(path) => file::replace(path),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.name_newest(),
+            DiskMedium::Simulated(disk) => disk.rename_newest_to_store(),
         }
     }
 
@@ -167,10 +167,10 @@ impl Disk {
     /// Returns an I/O error that names the file.
     pub fn discard(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::discard(path),
+            DiskMedium::File(path) => file::discard(path),
             // An unnamed simulated file is freed when its last handle is closed.
             #[cfg(simulated)]
-            Medium::Simulated(_) => Ok(()),
+            DiskMedium::Simulated(_) => Ok(()),
         }
     }
 
@@ -178,24 +178,24 @@ impl Disk {
     /// processes.
     pub fn register(&self) -> Register {
         Register(match &self.0 {
-            Medium::File(path) => {
-                register::Medium::File(FileRegister::new(path.with_extension(REGISTER_EXTENSION)))
-            }
+            DiskMedium::File(path) => register::RegisterMedium::File(FileRegister::new(
+                path.with_extension(REGISTER_EXTENSION),
+            )),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => register::Medium::Simulated {
+            DiskMedium::Simulated(disk) => register::RegisterMedium::Simulated {
                 disk: disk.clone(),
-                epoch: disk.opened(),
+                epoch: disk.opened_epoch(),
             },
         })
     }
 
     /// Generates a random id that distinguishes a new store from all others.
-    pub fn draw_id(&self) -> u64 {
+    pub fn generate_store_id(&self) -> u64 {
         match &self.0 {
-            Medium::File(_) => random_u64(),
+            DiskMedium::File(_) => random_u64(),
             // Use the disk's own seed, so that the member's random sequence is not affected.
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.draw_id(),
+            DiskMedium::Simulated(disk) => disk.generate_store_id(),
         }
     }
 
@@ -203,11 +203,11 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn keep(&self) -> io::Result<()> {
+    pub fn mark_initialised(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::keep(path),
+            DiskMedium::File(path) => file::mark_initialised(path),
             #[cfg(simulated)]
-            Medium::Simulated(_) => Ok(()),
+            DiskMedium::Simulated(_) => Ok(()),
         }
     }
 
@@ -221,9 +221,9 @@ impl Disk {
     /// Returns an error if the power was cut. The synced data may then be lost.
     pub async fn barrier(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(_) => Ok(()),
+            DiskMedium::File(_) => Ok(()),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.barrier().await,
+            DiskMedium::Simulated(disk) => disk.barrier().await,
         }
     }
 }

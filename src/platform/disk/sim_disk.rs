@@ -7,12 +7,12 @@
 //!
 //! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
 
-use super::batch::Batch;
-use super::content::Content;
-use super::failing::{DiskOperation, Failing, io_error};
+use super::batch::WriteBatch;
+use super::content::SimFileContent;
+use super::injected_errors::{DiskOperation, InjectedErrors, io_error};
 use super::sim_register::SimRegister;
 use super::slot::Slot;
-use crate::platform::seeded::Seeded;
+use crate::platform::seeded_rng::SeededRng;
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
@@ -30,7 +30,7 @@ const SPARE_BATCHES_MAX: usize = 2;
 
 /// A simulated disk with crash semantics. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct SimDisk(Arc<Mutex<State>>);
+pub struct SimDisk(Arc<Mutex<SimDiskState>>);
 
 /// Counts of the operations on a simulated disk since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,51 +58,51 @@ pub(super) const BLOBS: FileNumber = 2;
 
 /// A sync or rename that is not durable yet.
 #[derive(Debug)]
-enum Sealed {
+enum SealedChange {
     /// The synced writes to a file.
-    Writes(FileNumber, Batch),
+    Writes(FileNumber, WriteBatch),
     /// A rename that makes this file the database.
-    Store(FileNumber),
+    RenameToStore(FileNumber),
 }
 
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct SimDiskState {
     /// All files, indexed by `FileNumber`.
-    files: Vec<Content>,
+    files: Vec<SimFileContent>,
     /// The current database file.
     store: FileNumber,
     /// The file that would be the database after a power cut.
     durable_store: FileNumber,
     /// Changes that are synced but not durable yet, oldest first.
-    sealed: VecDeque<Sealed>,
+    sealed: VecDeque<SealedChange>,
     /// Sequence number of the first change in `sealed`, counted since the disk was created.
     first_sealed: u64,
-    spare: Vec<Batch>,
+    spare: Vec<WriteBatch>,
     /// Incremented at every power cut. Handles from an earlier epoch fail.
     epoch: u64,
     /// Epoch in which the database was last opened.
-    opened: Option<u64>,
+    opened_epoch: Option<u64>,
     /// Number of operations left until the power is cut.
-    fuse: Option<u64>,
+    cut_countdown: Option<u64>,
     latency: Range<Duration>,
     /// Value of `latency` without a fault.
     base_latency: Range<Duration>,
-    latency_chance: Seeded,
-    crash_chance: Seeded,
+    latency_rng: SeededRng,
+    crash_rng: SeededRng,
     counters: DiskCounters,
     register: SimRegister,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether the last write has been followed by a sync.
     synced: bool,
-    pub(super) failing: Failing,
+    pub(super) injected_errors: InjectedErrors,
     pub(super) stalled: bool,
-    pub(super) rotten: bool,
+    pub(super) is_corrupted: bool,
     /// Whether corruption has been injected or announced with `expect_rot`.
-    pub(super) rots: bool,
+    pub(super) expects_corruption: bool,
     /// Whether an injected fault has failed an operation since the disk was last opened.
     pub(super) failed: bool,
-    pub(super) fault_chance: Seeded,
+    pub(super) fault_rng: SeededRng,
     /// Notified when the power is cut, and when a stall begins or ends.
     pub(super) changed: Arc<Notify>,
 }
@@ -110,8 +110,8 @@ pub(super) struct State {
 impl SimDisk {
     /// Creates an empty disk. Its latencies and the outcomes of its crashes depend only on `seed`.
     pub fn new(seed: u64) -> SimDisk {
-        let mut seeds = Seeded::new(seed);
-        SimDisk(Arc::new(Mutex::new(State {
+        let mut seeds = SeededRng::new(seed);
+        SimDisk(Arc::new(Mutex::new(SimDiskState {
             files: empty_files(),
             store: FIRST_STORE,
             durable_store: FIRST_STORE,
@@ -119,22 +119,22 @@ impl SimDisk {
             first_sealed: 0,
             spare: Vec::new(),
             epoch: 0,
-            opened: None,
-            fuse: None,
+            opened_epoch: None,
+            cut_countdown: None,
             latency: LATENCY,
             base_latency: LATENCY,
-            latency_chance: Seeded::new(seeds.next()),
-            crash_chance: Seeded::new(seeds.next()),
+            latency_rng: SeededRng::new(seeds.next()),
+            crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
             register: SimRegister::new(seeds.next()),
             blocks_max: None,
             synced: true,
-            failing: Failing::default(),
+            injected_errors: InjectedErrors::default(),
             stalled: false,
-            rotten: false,
-            rots: false,
+            is_corrupted: false,
+            expects_corruption: false,
             failed: false,
-            fault_chance: Seeded::new(seeds.next()),
+            fault_rng: SeededRng::new(seeds.next()),
             changed: Arc::default(),
         })))
     }
@@ -159,7 +159,7 @@ impl SimDisk {
     /// Cuts the power after this many further operations (reads, writes, syncs and so on), to crash in the middle of a
     /// commit. `None` cancels the countdown.
     pub fn set_fuse(&self, operations: Option<u64>) {
-        self.state().fuse = operations;
+        self.state().cut_countdown = operations;
     }
 
     /// Invalidates all open handles, so that even a database that is being dropped can no longer write. No data is lost
@@ -176,18 +176,18 @@ impl SimDisk {
         state.cut();
         state.crash_register();
         let sealed = std::mem::take(&mut state.sealed);
-        let kept = state.crash_chance.below(sealed.len() as u64 + 1);
+        let kept = state.crash_rng.below(sealed.len() as u64 + 1);
         state.first_sealed += sealed.len() as u64;
         for (index, sealed) in (0_u64..).zip(&sealed) {
             match sealed {
-                Sealed::Writes(file, batch) if index == kept => {
+                SealedChange::Writes(file, batch) if index == kept => {
                     let durable = &mut state.files[*file].durable;
-                    batch.torn(&mut state.crash_chance).apply(durable);
+                    batch.torn(&mut state.crash_rng).apply(durable);
                 }
-                Sealed::Writes(file, batch) => batch.apply(&mut state.files[*file].durable),
+                SealedChange::Writes(file, batch) => batch.apply(&mut state.files[*file].durable),
                 // A rename is atomic, so it cannot be torn.
-                Sealed::Store(_) if index == kept => {}
-                Sealed::Store(file) => state.durable_store = *file,
+                SealedChange::RenameToStore(_) if index == kept => {}
+                SealedChange::RenameToStore(file) => state.durable_store = *file,
             }
             if index == kept {
                 break;
@@ -197,11 +197,11 @@ impl SimDisk {
         for file in &mut state.files {
             // Unsynced writes may have reached the disk too, but only after all synced ones.
             if kept == sealed.len() as u64 {
-                let torn = file.open.torn(&mut state.crash_chance);
+                let torn = file.unsynced.torn(&mut state.crash_rng);
                 torn.apply(&mut file.durable);
             }
-            file.open.clear();
-            file.view.clone_from(&file.durable);
+            file.unsynced.clear();
+            file.visible.clone_from(&file.durable);
         }
         state.synced = true;
     }
@@ -230,28 +230,28 @@ impl SimDisk {
             let sealed_until = state.first_sealed + state.sealed.len() as u64;
             // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
-            (state.epoch, sealed_until, state.draw_latency(), register)
+            (state.epoch, sealed_until, state.random_latency(), register)
         };
         tokio::time::sleep(latency).await;
-        self.until(|state| !state.stalled || state.epoch != epoch)
+        self.wait_until(|state| !state.stalled || state.epoch != epoch)
             .await;
         let mut state = self.state();
         if state.epoch != epoch {
             return Err(power_cut());
         }
-        state.settle(sealed_until);
+        state.make_durable(sealed_until);
         if register {
-            state.register.settle();
+            state.register.finish_sync();
         }
         Ok(())
     }
 
-    /// Waits until `holds` returns true. The condition is checked again whenever `changed` is notified.
-    pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) {
+    /// Waits until `condition` returns true. The condition is checked again whenever `changed` is notified.
+    pub(super) async fn wait_until(&self, condition: impl Fn(&SimDiskState) -> bool) {
         loop {
             let changed = {
                 let state = self.state();
-                if holds(&state) {
+                if condition(&state) {
                     return;
                 }
                 Arc::clone(&state.changed)
@@ -278,24 +278,24 @@ impl SimDisk {
     /// Starts a boot of the member. Returns the current epoch and the database file.
     pub(super) fn boot(&self) -> (u64, FileNumber) {
         let mut state = self.state();
-        state.opened = Some(state.epoch);
+        state.opened_epoch = Some(state.epoch);
         state.failed = false;
-        state.forget_nameless(None);
+        state.free_unnamed_files(None);
         (state.epoch, state.store)
     }
 
     /// Creates an empty, unnamed file for the current boot.
     pub(super) fn create(&self) -> FileNumber {
         let mut state = self.state();
-        state.files.push(Content::default());
+        state.files.push(SimFileContent::default());
         state.files.len() - 1
     }
 
     /// Makes the most recently created file the database. The rename becomes durable after all earlier syncs.
-    pub(super) fn name_newest(&self) -> io::Result<()> {
-        let mut state = self.operate(self.opened())?;
+    pub(super) fn rename_newest_to_store(&self) -> io::Result<()> {
+        let mut state = self.begin_operation(self.opened_epoch())?;
         state.store = state.files.len() - 1;
-        let named = Sealed::Store(state.store);
+        let named = SealedChange::RenameToStore(state.store);
         state.sealed.push_back(named);
         Ok(())
     }
@@ -304,42 +304,42 @@ impl SimDisk {
     pub(super) fn close(&self, file: FileNumber, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {
-            state.forget_nameless(Some(file));
+            state.free_unnamed_files(Some(file));
         }
     }
 
     /// Generates an id for a new store.
-    pub(super) fn draw_id(&self) -> u64 {
-        self.state().register.draw()
+    pub(super) fn generate_store_id(&self) -> u64 {
+        self.state().register.generate_store_id()
     }
 
     pub(super) fn read_register(&self, epoch: u64) -> io::Result<Option<[Slot; 2]>> {
-        Ok(self.live(epoch)?.register.read())
+        Ok(self.lock_for_epoch(epoch)?.register.read())
     }
 
     pub(super) fn replace_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
-        self.live(epoch)?.register.replace(content);
+        self.lock_for_epoch(epoch)?.register.replace(content);
         Ok(())
     }
 
     pub(super) fn set_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
-        let mut state = self.live(epoch)?;
+        let mut state = self.lock_for_epoch(epoch)?;
         let now = Instant::now();
         if !state.stalled {
-            state.register.settle_until(now);
+            state.register.finish_syncs_until(now);
         }
-        let synced = now + state.draw_latency();
+        let synced = now + state.random_latency();
         state.register.set(content, synced);
         Ok(())
     }
 
     /// Returns the epoch in which the database was last opened.
-    pub(super) fn opened(&self) -> u64 {
+    pub(super) fn opened_epoch(&self) -> u64 {
         let state = self.state();
-        state.opened.unwrap_or(state.epoch)
+        state.opened_epoch.unwrap_or(state.epoch)
     }
 
-    fn live(&self, epoch: u64) -> io::Result<MutexGuard<'_, State>> {
+    fn lock_for_epoch(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let state = self.state();
         if state.epoch != epoch {
             return Err(power_cut());
@@ -348,7 +348,7 @@ impl SimDisk {
     }
 
     pub(super) fn len(&self, file: FileNumber, epoch: u64) -> io::Result<u64> {
-        Ok(self.operate(epoch)?.files[file].view.len() as u64)
+        Ok(self.begin_operation(epoch)?.files[file].visible.len() as u64)
     }
 
     pub(super) fn read(
@@ -358,8 +358,8 @@ impl SimDisk {
         offset: u64,
         out: &mut [u8],
     ) -> io::Result<()> {
-        let state = self.operate(epoch)?;
-        let view = &state.files[file].view;
+        let state = self.begin_operation(epoch)?;
+        let view = &state.files[file].visible;
         let bytes = usize::try_from(offset)
             .ok()
             .and_then(|start| view.get(start..start.checked_add(out.len())?))
@@ -375,13 +375,15 @@ impl SimDisk {
         offset: u64,
         data: &[u8],
     ) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         let offset = position(offset)?;
-        state.may(DiskOperation::Write)?;
-        let end = offset.checked_add(data.len()).ok_or_else(too_far)?;
+        state.check_fault(DiskOperation::Write)?;
+        let end = offset
+            .checked_add(data.len())
+            .ok_or_else(offset_too_large)?;
         let free = state.free_blocks();
-        let room = state.files[file].space.take(offset..end, free);
-        state.noted(room)?;
+        let allocation = state.files[file].space.allocate(offset..end, free);
+        state.record_failure(allocation)?;
         state.files[file].write(offset, data);
         state.synced = false;
         state.counters.writes += 1;
@@ -390,34 +392,34 @@ impl SimDisk {
     }
 
     pub(super) fn set_len(&self, file: FileNumber, epoch: u64, len: u64) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         let len = position(len)?;
-        state.may(DiskOperation::Write)?;
+        state.check_fault(DiskOperation::Write)?;
         state.files[file].set_len(len);
         Ok(())
     }
 
     pub(super) fn sync(&self, file: FileNumber, epoch: u64) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         state.counters.syncs += 1;
-        if let Err(error) = state.may(DiskOperation::Sync) {
+        if let Err(error) = state.check_fault(DiskOperation::Sync) {
             state.tear(file);
             return Err(error);
         }
         state.synced = true;
-        if !state.files[file].open.is_empty() {
+        if !state.files[file].unsynced.is_empty() {
             let empty = state.spare.pop().unwrap_or_default();
-            let full = std::mem::replace(&mut state.files[file].open, empty);
-            state.sealed.push_back(Sealed::Writes(file, full));
+            let full = std::mem::replace(&mut state.files[file].unsynced, empty);
+            state.sealed.push_back(SealedChange::Writes(file, full));
         }
         Ok(())
     }
 
     /// Starts an operation for a handle of `epoch` and advances the power cut countdown. Fails if the power has been
     /// cut.
-    fn operate(&self, epoch: u64) -> io::Result<MutexGuard<'_, State>> {
-        let mut state = self.live(epoch)?;
-        match &mut state.fuse {
+    fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
+        let mut state = self.lock_for_epoch(epoch)?;
+        match &mut state.cut_countdown {
             None => {}
             Some(0) => {
                 state.cut();
@@ -428,24 +430,24 @@ impl SimDisk {
         Ok(state)
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, SimDiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl SimDiskState {
     fn cut(&mut self) {
         self.epoch += 1;
-        self.fuse = None;
+        self.cut_countdown = None;
         self.changed.notify_waiters();
     }
 
     /// Frees the unnamed file `which`, or all unnamed files if it is `None`.
-    fn forget_nameless(&mut self, which: Option<FileNumber>) {
+    fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS];
         for (number, file) in self.files.iter_mut().enumerate() {
             if !named.contains(&number) && which.is_none_or(|which| which == number) {
-                *file = Content::default();
+                *file = SimFileContent::default();
             }
         }
     }
@@ -456,7 +458,7 @@ impl State {
 
     /// Returns whether the power has been cut since the database was last opened, or it was never opened.
     pub(super) fn is_cut(&self) -> bool {
-        self.opened != Some(self.epoch)
+        self.opened_epoch != Some(self.epoch)
     }
 
     /// Returns whether there is a write that no sync has followed.
@@ -479,14 +481,14 @@ impl State {
     }
 
     /// Corrupts up to `count` random bytes in the allocated blocks of all files. Returns how many were changed.
-    pub(super) fn rot(&mut self, count: u64) -> usize {
+    pub(super) fn corrupt_bytes(&mut self, count: u64) -> usize {
         let mut changed = 0;
         for _ in 0..count {
-            let at = self.fault_chance.below(self.used_blocks().max(1) as u64);
+            let at = self.fault_rng.below(self.used_blocks().max(1) as u64);
             let mut at = usize::try_from(at).expect("there are as many blocks in memory");
             for file in &mut self.files {
                 if at < file.space.count() {
-                    changed += usize::from(file.rot(at, &mut self.fault_chance));
+                    changed += usize::from(file.corrupt_block(at, &mut self.fault_rng));
                     break;
                 }
                 at -= file.space.count();
@@ -496,13 +498,13 @@ impl State {
     }
 
     /// Returns an error if an injected fault makes this operation fail.
-    fn may(&mut self, operation: DiskOperation) -> io::Result<()> {
-        let struck = self.failing.strikes(operation);
-        self.noted(if struck { Err(io_error()) } else { Ok(()) })
+    fn check_fault(&mut self, operation: DiskOperation) -> io::Result<()> {
+        let fails = self.injected_errors.should_fail(operation);
+        self.record_failure(if fails { Err(io_error()) } else { Ok(()) })
     }
 
     /// Sets `failed` if `result` is an error, and passes `result` through.
-    fn noted<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
+    fn record_failure<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
         self.failed |= result.is_err();
         result
     }
@@ -510,16 +512,16 @@ impl State {
     /// Handles a failed sync. Some sectors of the open batch are treated as synced, and the others never become
     /// durable.
     fn tear(&mut self, file: FileNumber) {
-        let open = &mut self.files[file].open;
-        let torn = open.torn(&mut self.fault_chance);
+        let open = &mut self.files[file].unsynced;
+        let torn = open.torn(&mut self.fault_rng);
         open.clear();
         if !torn.is_empty() {
-            self.sealed.push_back(Sealed::Writes(file, torn));
+            self.sealed.push_back(SealedChange::Writes(file, torn));
         }
     }
 
     /// Makes the sealed changes with a sequence number below `until` durable. Another barrier may already have done so.
-    fn settle(&mut self, until: u64) {
+    fn make_durable(&mut self, until: u64) {
         while self.first_sealed < until {
             let sealed = self
                 .sealed
@@ -527,8 +529,8 @@ impl State {
                 .expect("batches leave the queue here or in a crash, which changes the epoch");
             self.first_sealed += 1;
             let (file, mut batch) = match sealed {
-                Sealed::Writes(file, batch) => (file, batch),
-                Sealed::Store(file) => {
+                SealedChange::Writes(file, batch) => (file, batch),
+                SealedChange::RenameToStore(file) => {
                     self.durable_store = file;
                     continue;
                 }
@@ -544,34 +546,32 @@ impl State {
     /// Applies a crash to the register. A write to the register is lost only if its own sync is still in progress. It
     /// is never lost if corruption is injected too, because the commit counter cannot detect both faults together.
     fn crash_register(&mut self) {
-        if self.rots {
-            self.register.settle_all();
+        if self.expects_corruption {
+            self.register.finish_all_syncs();
         } else if self.register.is_pending() && !self.stalled {
-            self.register.settle_until(Instant::now());
+            self.register.finish_syncs_until(Instant::now());
         }
         self.register.crash();
     }
 
-    fn draw_latency(&mut self) -> Duration {
+    fn random_latency(&mut self) -> Duration {
         let width = self.latency.end.saturating_sub(self.latency.start);
         match u64::try_from(width.as_nanos()) {
             Ok(0) | Err(_) => self.latency.start,
-            Ok(width) => {
-                self.latency.start + Duration::from_nanos(self.latency_chance.below(width))
-            }
+            Ok(width) => self.latency.start + Duration::from_nanos(self.latency_rng.below(width)),
         }
     }
 }
 
-fn empty_files() -> Vec<Content> {
-    (0..=BLOBS).map(|_| Content::default()).collect()
+fn empty_files() -> Vec<SimFileContent> {
+    (0..=BLOBS).map(|_| SimFileContent::default()).collect()
 }
 
 fn position(offset: u64) -> io::Result<usize> {
-    usize::try_from(offset).map_err(|_| too_far())
+    usize::try_from(offset).map_err(|_| offset_too_large())
 }
 
-fn too_far() -> io::Error {
+fn offset_too_large() -> io::Error {
     io::Error::new(io::ErrorKind::FileTooLarge, "beyond the address space")
 }
 

@@ -1,6 +1,6 @@
 //! Faults of the simulated disk other than power cuts. All of them except corruption (bit rot) can be undone.
 
-use super::failing::DiskOperation;
+use super::injected_errors::DiskOperation;
 use super::sim_disk::SimDisk;
 use super::space::BLOCK;
 
@@ -11,7 +11,7 @@ impl SimDisk {
     /// After a failed sync, only some sectors of its writes become durable, and no later sync retries the others. Linux
     /// likewise marks pages as clean once it has reported that it could not write them.
     pub fn set_failing(&self, operation: DiskOperation, times: Option<u64>) {
-        self.state().failing.set(operation, times);
+        self.state().injected_errors.set(operation, times);
     }
 
     /// Limits the free space to `bytes`, rounded down to whole blocks. A write that needs more fails with
@@ -32,21 +32,21 @@ impl SimDisk {
     /// Announces corruption. Call this before a power cut that [`SimDisk::rot`] will follow. From then on, a power cut
     /// never loses a write to the commit counter, because a member cannot detect both faults together.
     pub fn expect_rot(&self) {
-        self.state().rots = true;
+        self.state().expects_corruption = true;
     }
 
     /// Corrupts up to `count` random bytes of written data (bit rot). Returns how many bytes were changed.
     pub fn rot(&self, count: u64) -> usize {
         let mut state = self.state();
-        let changed = state.rot(count);
-        state.rots = true;
-        state.rotten |= changed > 0;
+        let changed = state.corrupt_bytes(count);
+        state.expects_corruption = true;
+        state.is_corrupted |= changed > 0;
         changed
     }
 
     /// Returns whether [`SimDisk::rot`] has ever changed a byte on this disk.
     pub fn is_rotten(&self) -> bool {
-        self.state().rotten
+        self.state().is_corrupted
     }
 
     /// Returns whether an injected fault has failed an operation since the disk was last opened.
@@ -78,6 +78,7 @@ impl SimDisk {
     /// Waits for the next power cut, whether it is triggered by [`SimDisk::set_fuse`] or directly.
     pub async fn power_cut(&self) {
         let epoch = self.state().current_epoch();
-        self.until(|state| state.current_epoch() != epoch).await;
+        self.wait_until(|state| state.current_epoch() != epoch)
+            .await;
     }
 }

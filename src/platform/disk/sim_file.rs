@@ -26,24 +26,24 @@ impl SimFile {
 
     /// Opens the write-ahead log (journal) for the boot that last opened the database.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, JOURNAL)
+        SimFile::open_in_current_boot(disk, JOURNAL)
     }
 
     /// Opens the blob file for the boot that last opened the database.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, BLOBS)
+        SimFile::open_in_current_boot(disk, BLOBS)
     }
 
     /// Creates and opens an unnamed file for the boot that last opened the database.
-    pub(super) fn nameless(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, disk.create())
+    pub(super) fn unnamed(disk: &SimDisk) -> SimFile {
+        SimFile::open_in_current_boot(disk, disk.create())
     }
 
-    fn of_boot(disk: &SimDisk, file: FileNumber) -> SimFile {
+    fn open_in_current_boot(disk: &SimDisk, file: FileNumber) -> SimFile {
         SimFile {
             disk: disk.clone(),
             file,
-            epoch: disk.opened(),
+            epoch: disk.opened_epoch(),
         }
     }
 }

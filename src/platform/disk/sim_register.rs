@@ -1,7 +1,7 @@
 //! The register of a simulated disk, with crash semantics.
 
 use super::slot::Slot;
-use crate::platform::seeded::Seeded;
+use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
 /// The two durable slots of a simulated register, and the writes that are not durable yet.
@@ -11,8 +11,8 @@ pub(super) struct SimRegister {
     next: usize,
     /// The write whose sync is in progress, with the time at which that sync completes.
     pending: Option<(Slot, Instant)>,
-    waiting: Option<Slot>,
-    chance: Seeded,
+    queued: Option<Slot>,
+    rng: SeededRng,
 }
 
 impl SimRegister {
@@ -21,49 +21,49 @@ impl SimRegister {
             durable: None,
             next: 0,
             pending: None,
-            waiting: None,
-            chance: Seeded::new(seed),
+            queued: None,
+            rng: SeededRng::new(seed),
         }
     }
 
     /// Generates an id that no other store on this disk has.
-    pub(super) fn draw(&mut self) -> u64 {
-        self.chance.next()
+    pub(super) fn generate_store_id(&mut self) -> u64 {
+        self.rng.next()
     }
 
     /// Returns the slots as the next boot sees them. As with a real file, this includes a write that was not synced.
     pub(super) fn read(&mut self) -> Option<[Slot; 2]> {
-        self.waiting = None;
-        self.settle();
+        self.queued = None;
+        self.finish_sync();
         self.durable
     }
 
     pub(super) fn replace(&mut self, content: Slot) {
         self.durable = Some([content; 2]);
-        (self.next, self.pending, self.waiting) = (0, None, None);
+        (self.next, self.pending, self.queued) = (0, None, None);
     }
 
     /// Writes `content`, with a sync that completes at `synced`. If a sync is already in progress, queues `content`
     /// instead.
     pub(super) fn set(&mut self, content: Slot, synced: Instant) {
         if self.pending.is_some() {
-            self.waiting = Some(content);
+            self.queued = Some(content);
         } else {
             self.pending = Some((content, synced));
         }
     }
 
     /// Completes the syncs that are due by `now`.
-    pub(super) fn settle_until(&mut self, now: Instant) {
+    pub(super) fn finish_syncs_until(&mut self, now: Instant) {
         while self.pending.is_some_and(|(_, synced)| synced <= now) {
-            self.settle();
+            self.finish_sync();
         }
     }
 
     /// Completes all syncs, including that of the queued write.
-    pub(super) fn settle_all(&mut self) {
+    pub(super) fn finish_all_syncs(&mut self) {
         while self.is_pending() {
-            self.settle();
+            self.finish_sync();
         }
     }
 
@@ -73,7 +73,7 @@ impl SimRegister {
     }
 
     /// Completes the sync in progress and starts the queued write, if any.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn finish_sync(&mut self) {
         let Some((content, synced)) = self.pending.take() else {
             return;
         };
@@ -82,17 +82,17 @@ impl SimRegister {
             self.next ^= 1;
         }
         // The queued write inherits the completion time of the sync that it waited for.
-        self.pending = self.waiting.take().map(|content| (content, synced));
+        self.pending = self.queued.take().map(|content| (content, synced));
     }
 
     /// Simulates a power failure. The write in progress is randomly lost, kept or torn.
     pub(super) fn crash(&mut self) {
-        self.waiting = None;
+        self.queued = None;
         let (Some((content, _)), Some(slots)) = (self.pending.take(), &mut self.durable) else {
             return;
         };
         let slot = &mut slots[self.next];
-        match self.chance.below(3) {
+        match self.rng.below(3) {
             0 => {}
             1 => *slot = content,
             _ => {
@@ -103,7 +103,7 @@ impl SimRegister {
     }
 
     pub(super) fn wipe(&mut self) {
-        (self.durable, self.next, self.pending, self.waiting) = (None, 0, None, None);
+        (self.durable, self.next, self.pending, self.queued) = (None, 0, None, None);
     }
 }
 
@@ -120,13 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_leaves_one_slot_whole_and_never_what_was_not_written() {
+    fn crash_leaves_one_slot_intact_and_never_the_queued_write() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
             let mut register = SimRegister::new(seed);
             register.replace([1; REGISTER_BYTES]);
             register.set([2; REGISTER_BYTES], later());
-            register.settle();
+            register.finish_sync();
             register.set([3; REGISTER_BYTES], later());
             register.set([4; REGISTER_BYTES], later());
             register.crash();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_process_leaves_what_it_wrote() {
+    fn unsynced_write_survives_process_kill() {
         let mut register = SimRegister::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_that_has_had_its_time_is_not_lost() {
+    fn completed_sync_survives_crash() {
         let mut register = SimRegister::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();
         register.set([2; REGISTER_BYTES], synced);
-        register.settle_until(synced - Duration::from_nanos(1));
+        register.finish_syncs_until(synced - Duration::from_nanos(1));
         assert!(register.is_pending());
-        register.settle_until(synced);
+        register.finish_syncs_until(synced);
         register.crash();
         assert_eq!(register.read().unwrap()[0], [2; REGISTER_BYTES]);
     }

@@ -14,12 +14,12 @@ const ENOSPC: i32 = 28;
 
 /// The allocated blocks of a simulated file.
 #[derive(Debug, Default)]
-pub(super) struct Space {
+pub(super) struct AllocatedBlocks {
     used: Vec<bool>,
     count: usize,
 }
 
-impl Space {
+impl AllocatedBlocks {
     /// Returns the number of allocated blocks.
     pub(super) fn count(&self) -> usize {
         self.count
@@ -29,7 +29,7 @@ impl Space {
     ///
     /// # Errors
     /// Returns `StorageFull` if more than `free` new blocks are needed.
-    pub(super) fn take(&mut self, bytes: Range<usize>, free: usize) -> io::Result<()> {
+    pub(super) fn allocate(&mut self, bytes: Range<usize>, free: usize) -> io::Result<()> {
         let blocks = bytes.start / BLOCK..bytes.end.div_ceil(BLOCK);
         if self.used.len() < blocks.end {
             self.used.resize(blocks.end, false);
@@ -64,12 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_takes_what_needs_no_new_block() {
-        let mut space = Space::default();
-        space.take(0..BLOCK + 1, 2).unwrap();
-        space.take(10..BLOCK * 2, 0).unwrap();
-        space.take(BLOCK * 7..BLOCK * 8, 1).unwrap();
-        let full = space.take(BLOCK * 2 - 1..BLOCK * 2 + 1, 0).unwrap_err();
+    fn full_disk_accepts_writes_to_allocated_blocks() {
+        let mut space = AllocatedBlocks::default();
+        space.allocate(0..BLOCK + 1, 2).unwrap();
+        space.allocate(10..BLOCK * 2, 0).unwrap();
+        space.allocate(BLOCK * 7..BLOCK * 8, 1).unwrap();
+        let full = space.allocate(BLOCK * 2 - 1..BLOCK * 2 + 1, 0).unwrap_err();
         assert_eq!(full.kind(), io::ErrorKind::StorageFull);
         assert_eq!(space.count(), 3);
         assert_eq!(
@@ -78,6 +78,6 @@ mod tests {
         );
         space.truncate(BLOCK * 3);
         assert_eq!(space.count(), 2);
-        space.take(BLOCK * 2..BLOCK * 3, 1).unwrap();
+        space.allocate(BLOCK * 2..BLOCK * 3, 1).unwrap();
     }
 }

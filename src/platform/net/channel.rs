@@ -4,9 +4,9 @@
 //! This replaces tonic's `Channel`, whose timers and buffers need a real reactor. It never retries a request that a
 //! server may have seen.
 
-use super::dial::{ChannelOptions, Connection, dial};
-use super::response_body::broken;
-use super::unsent::unsent;
+use super::dial::{ChannelOptions, ClientConnection, dial};
+use super::response_body::connection_lost;
+use super::unsent_status::mark_unsent;
 use super::{ClientTls, ResponseBody, grpc_timeout};
 use futures_util::future::select_ok;
 use hyper::client::conn::http2::SendRequest;
@@ -27,9 +27,9 @@ const ATTEMPTS_MAX: usize = 3;
 /// the whole call. Every error is a [`Status`], and [`super::is_unsent`] tells whether the request may have been
 /// executed.
 #[derive(Clone)]
-pub struct Channel(Arc<Shared>);
+pub struct Channel(Arc<ChannelInner>);
 
-struct Shared {
+struct ChannelInner {
     /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
@@ -38,19 +38,19 @@ struct Shared {
     tls: Option<ClientTls>,
     /// Held while connecting, so that concurrent calls share one connection attempt.
     dialing: tokio::sync::Mutex<()>,
-    state: Mutex<State>,
+    state: Mutex<ChannelState>,
 }
 
 #[derive(Default)]
-struct State {
-    connection: Option<Connection>,
+struct ChannelState {
+    connection: Option<ClientConnection>,
     /// Number of connection attempts so far. It also identifies the current connection.
     dials: u64,
     /// Error of the last connection attempt, if it failed.
     failure: Option<Status>,
 }
 
-impl State {
+impl ChannelState {
     fn sender(&self) -> Option<(u64, SendRequest<Body>)> {
         let connection = self.connection.as_ref()?;
         (!connection.sender.is_closed()).then(|| (self.dials, connection.sender.clone()))
@@ -102,7 +102,7 @@ impl Channel {
         tls: Option<ClientTls>,
     ) -> Channel {
         assert!(!addresses.is_empty(), "a server is reached somewhere");
-        Channel(Arc::new(Shared {
+        Channel(Arc::new(ChannelInner {
             addresses,
             options,
             counts_progress,
@@ -116,7 +116,7 @@ impl Channel {
     pub fn reset(&self) {
         let connection = self.0.state().connection.take();
         if let Some(connection) = connection {
-            connection.knife.sever();
+            connection.abort_handle.abort();
         }
     }
 
@@ -127,39 +127,41 @@ impl Channel {
         // A deadline that overflows the clock is treated as no deadline.
         let deadline =
             grpc_timeout(request.headers()).and_then(|limit| Instant::now().checked_add(limit));
-        *request.uri_mut() = self.0.absolute(request.uri())?;
+        *request.uri_mut() = self.0.absolute_uri(request.uri())?;
         for _ in 0..ATTEMPTS_MAX {
-            let (dial, mut sender) = until(deadline, self.0.connected())
+            let (dial, mut sender) = with_optional_deadline(deadline, self.0.get_or_connect())
                 .await
                 .unwrap_or_else(|| Err(Status::deadline_exceeded("no connection in time")))
-                .map_err(|status| unsent(&status))?;
-            let Some(answer) = until(deadline, sender.try_send_request(request)).await else {
+                .map_err(|status| mark_unsent(&status))?;
+            let Some(result) =
+                with_optional_deadline(deadline, sender.try_send_request(request)).await
+            else {
                 return Err(Status::deadline_exceeded("no answer in time"));
             };
-            let mut error = match answer {
+            let mut error = match result {
                 Ok(response) => return Ok(response.map(ResponseBody::new)),
                 Err(error) => error,
             };
             // hyper returns the request if and only if none of it was written to the connection.
             let Some(returned) = error.take_message() else {
-                return Err(broken(error.error()));
+                return Err(connection_lost(error.error()));
             };
             request = returned;
             self.0.discard(dial);
         }
         let closing = Status::unavailable("every connection was closing");
-        Err(unsent(&closing))
+        Err(mark_unsent(&closing))
     }
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl ChannelInner {
+    fn state(&self) -> MutexGuard<'_, ChannelState> {
         // No code panics while holding the lock, and the state is consistent between any two statements.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the open connection or dials a new one, together with its number for [`Shared::discard`].
-    async fn connected(&self) -> Result<(u64, SendRequest<Body>), Status> {
+    /// Returns the open connection or dials a new one, together with its number for [`ChannelInner::discard`].
+    async fn get_or_connect(&self) -> Result<(u64, SendRequest<Body>), Status> {
         let dials = {
             let state = self.state();
             if let Some(sender) = state.sender() {
@@ -181,7 +183,7 @@ impl Shared {
                 return Err(failure.clone());
             }
         }
-        let dialed = self.dialed().await;
+        let dialed = self.dial_any().await;
         let mut state = self.state();
         state.dials += 1;
         match dialed {
@@ -199,7 +201,7 @@ impl Shared {
         }
     }
 
-    async fn dialed(&self) -> Result<Connection, Status> {
+    async fn dial_any(&self) -> Result<ClientConnection, Status> {
         let dials = self.addresses.iter();
         let tls = self.tls.as_ref();
         let dials =
@@ -217,7 +219,7 @@ impl Shared {
 
     /// Adds the scheme and authority that HTTP/2 requires to a URI from tonic, which has only a path. Any address of
     /// the server works as the authority.
-    fn absolute(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
+    fn absolute_uri(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
         let path = uri
             .path_and_query()
             .map_or("/", http::uri::PathAndQuery::as_str);
@@ -228,13 +230,16 @@ impl Shared {
             .build()
             .map_err(|error| {
                 let reason = format!("bad address {:?}: {error}", self.addresses[0]);
-                unsent(&Status::invalid_argument(reason))
+                mark_unsent(&Status::invalid_argument(reason))
             })
     }
 }
 
 /// Awaits `future`, or returns `None` if `deadline` passes first.
-async fn until<T>(deadline: Option<Instant>, future: impl Future<Output = T>) -> Option<T> {
+async fn with_optional_deadline<T>(
+    deadline: Option<Instant>,
+    future: impl Future<Output = T>,
+) -> Option<T> {
     match deadline {
         None => Some(future.await),
         Some(deadline) => {

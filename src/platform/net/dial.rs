@@ -1,7 +1,7 @@
 //! Opens one HTTP/2 client connection.
 
+use super::abortable_stream::{AbortHandle, AbortableStream};
 use super::idle_timeout::IdleTimeout;
-use super::severable::{Knife, Severable};
 use super::{ClientTls, Executor, Io, Keepalive, MAX_CONCURRENT_STREAMS, Timer};
 use crate::platform::cost::{charge_connect, socket};
 use hyper::client::conn::http2::{self, SendRequest};
@@ -35,9 +35,9 @@ impl Default for ChannelOptions {
 }
 
 /// An open HTTP/2 client connection, with a handle to abort it.
-pub(super) struct Connection {
+pub(super) struct ClientConnection {
     pub(super) sender: SendRequest<Body>,
-    pub(super) knife: Knife,
+    pub(super) abort_handle: AbortHandle,
 }
 
 /// Connects to `address` (`host:port`) within the `connect_timeout` of `options`.
@@ -49,7 +49,7 @@ pub(super) async fn dial(
     options: ChannelOptions,
     counts_progress: bool,
     tls: Option<&ClientTls>,
-) -> Result<Connection, Status> {
+) -> Result<ClientConnection, Status> {
     let connect = async {
         charge_connect().await;
         let stream = TcpStream::connect(address).await?;
@@ -61,7 +61,7 @@ pub(super) async fn dial(
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
         let (io, pings) = IdleTimeout::new(socket(stream), options.keepalive, counts_progress);
-        let (io, knife) = Severable::new(Io::new(io));
+        let (io, abort_handle) = AbortableStream::new(Io::new(io));
         let sender = match tls {
             None => handshake(io, pings).await?,
             Some(tls) => {
@@ -70,7 +70,10 @@ pub(super) async fn dial(
                 handshake(io.map_err(failed)?, pings).await?
             }
         };
-        Ok(Connection { sender, knife })
+        Ok(ClientConnection {
+            sender,
+            abort_handle,
+        })
     };
     match tokio::time::timeout(options.connect_timeout, connect).await {
         Ok(connected) => connected,

@@ -17,10 +17,10 @@ const PING_TIMEOUT_FACTOR: u32 = 100;
 /// A stream whose reads fail once no byte has arrived for a given time.
 pub(super) struct IdleTimeout<S> {
     stream: S,
-    deadline: Option<Deadline>,
+    deadline: Option<IdleDeadline>,
 }
 
-struct Deadline {
+struct IdleDeadline {
     limit: Duration,
     last_read: Instant,
     /// Timer for the idle limit. It is reset only when it fires, which is cheaper than resetting it at every read.
@@ -40,7 +40,7 @@ impl<S> IdleTimeout<S> {
             return (IdleTimeout { stream, deadline }, keepalive);
         };
         let limit = interval + timeout;
-        let deadline = Some(Deadline {
+        let deadline = Some(IdleDeadline {
             limit,
             last_read: Instant::now(),
             timer: Sleep::new(limit),

@@ -1,5 +1,6 @@
 //! Byte streams and the glue that hyper needs, so that the same HTTP/2 stack runs on real and on simulated sockets.
 
+mod abortable_stream;
 mod channel;
 mod deadline;
 mod dial;
@@ -11,10 +12,9 @@ mod listener;
 mod response_body;
 mod runtime;
 mod serve;
-mod severable;
 mod tls;
 mod tls_rules;
-mod unsent;
+mod unsent_status;
 
 pub use channel::Channel;
 pub use deadline::{deadline, grpc_timeout, with_deadline};
@@ -26,7 +26,7 @@ pub use response_body::ResponseBody;
 pub use runtime::{Executor, Timer};
 pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
 #[cfg(simulated)]
-pub use tls::TlsTexts;
+pub use tls::TlsPemData;
 pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles};
 pub use tls_rules::TlsRules;
-pub use unsent::{UNSENT, is_unsent};
+pub use unsent_status::{UNSENT, is_unsent};

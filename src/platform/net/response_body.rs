@@ -27,7 +27,7 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         Pin::new(&mut self.0)
             .poll_frame(cx)
-            .map_err(|error| broken(&error))
+            .map_err(|error| connection_lost(&error))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -41,7 +41,7 @@ impl Body for ResponseBody {
 
 /// Returns the status for a call whose connection broke after the request was handed to it. The request may have been
 /// executed.
-pub(super) fn broken(error: &hyper::Error) -> Status {
+pub(super) fn connection_lost(error: &hyper::Error) -> Status {
     let mut text = format!("connection lost: {error}");
     if let Some(cause) = std::error::Error::source(error) {
         text = format!("{text}: {cause}");

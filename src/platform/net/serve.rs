@@ -2,14 +2,14 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::first_bytes::{FirstBytes, Protocol};
+use super::first_bytes::{HttpVersion, InspectedStream};
 use super::idle_timeout::IdleTimeout;
-use super::runtime::Coalescing;
+use super::runtime::CoalescingExecutor;
 use super::tls::common_name;
 use super::{Io, Keepalive, Listener, ServerTls, Timer};
 use crate::platform::cost::{Socket, socket};
-use crate::platform::traffic::{Counted, Traffic};
-use crate::platform::{Setter, Watched, watched};
+use crate::platform::traffic::{CountingStream, Traffic};
+use crate::platform::{ValueSetter, WatchedValue, watched};
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -32,17 +32,17 @@ pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Default of [`ServeOptions::handshake_timeout`].
-const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for the headers of an HTTP/1.1 request, including the idle time before them. It exceeds the common polling
 /// interval of one minute, so that a polling client need not reconnect for each request.
-const HEADERS_LIMIT: Duration = Duration::from_secs(75);
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Maximum size in bytes of the headers of an HTTP/1.1 request. It leaves room for long JWTs.
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 
 /// Backoff after a failed accept. Without it, the loop would spin while the process is out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Settings for serving the connections of a listener.
 #[derive(Clone)]
@@ -74,7 +74,7 @@ impl Default for ServeOptions {
             calls_max: MAX_CONCURRENT_STREAMS,
             keepalive: None,
             counts_progress: false,
-            handshake_timeout: FIRST_BYTES_LIMIT,
+            handshake_timeout: HANDSHAKE_TIMEOUT,
             window_bytes: WINDOW_BYTES,
             max_frame_bytes: 16_384,
             http1: None,
@@ -96,7 +96,7 @@ pub async fn serve(
 ) {
     let connections = accept(&listener, app, options, stop).await;
     drop(listener);
-    connections.end().await;
+    connections.shut_down().await;
 }
 
 /// Serves like [`serve`], but returns the listener so that another server can take it over. Clients that connect in
@@ -108,21 +108,21 @@ pub async fn serve_for_now(
     stop: watch::Receiver<bool>,
 ) -> Listener {
     let connections = accept(&listener, app, options, stop).await;
-    connections.end().await;
+    connections.shut_down().await;
     listener
 }
 
 /// The open connections of a listener that has stopped accepting.
-struct Connections {
-    drain: Setter<bool>,
+struct OpenConnections {
+    drain: ValueSetter<bool>,
     open: mpsc::Sender<()>,
     all_closed: mpsc::Receiver<()>,
 }
 
-impl Connections {
+impl OpenConnections {
     /// Gives open calls the grace period to finish, then closes the remaining connections.
-    async fn end(self) {
-        let Connections {
+    async fn shut_down(self) {
+        let OpenConnections {
             drain,
             open,
             mut all_closed,
@@ -145,7 +145,7 @@ async fn accept(
     app: axum::Router,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
-) -> Connections {
+) -> OpenConnections {
     // Setting the value makes the connections drain. Dropping the setter makes them close.
     let (drain, draining) = watched(false);
     // Each connection holds a sender, so the channel closes when the last connection ends.
@@ -175,12 +175,12 @@ async fn accept(
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     tracing::warn!(address = %listener.local_addr(), %error, "accept failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
         }
     }
-    Connections {
+    OpenConnections {
         drain,
         open,
         all_closed,
@@ -199,28 +199,28 @@ async fn serve_stream(
     stream: TcpStream,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: Watched<bool>,
+    drain: WatchedValue<bool>,
 ) -> Result<(), ConnectionError> {
     let (stream, pings) =
         IdleTimeout::new(socket(stream), options.keepalive, options.counts_progress);
     options.keepalive = pings;
-    let stream = Io::new(Counted::new(stream, Arc::clone(&options.traffic)));
+    let stream = Io::new(CountingStream::new(stream, Arc::clone(&options.traffic)));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
     // Box the future, or the task of every plaintext connection would reserve memory for TLS too.
-    Box::pin(serve_secured(stream, tls, app, options, drain)).await
+    Box::pin(serve_tls(stream, tls, app, options, drain)).await
 }
 
-async fn serve_secured(
-    stream: Io<Counted<IdleTimeout<Socket>>>,
+async fn serve_tls(
+    stream: Io<CountingStream<IdleTimeout<Socket>>>,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: Watched<bool>,
+    drain: WatchedValue<bool>,
 ) -> Result<(), ConnectionError> {
     let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream)).await;
-    let stream = handshake.map_err(|_| ConnectionError::Silence)??;
+    let stream = handshake.map_err(|_| ConnectionError::HandshakeTimeout)??;
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
     };
@@ -234,11 +234,11 @@ async fn serve_secured(
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
     #[error("no TLS handshake in time")]
-    Silence,
+    HandshakeTimeout,
     #[error("TLS: {0}")]
     Tls(#[from] std::io::Error),
     #[error(transparent)]
-    Begin(std::io::Error),
+    ProtocolDetection(std::io::Error),
     #[error("HTTP/1.1 is not spoken here")]
     Http1,
     #[error(transparent)]
@@ -256,20 +256,20 @@ async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     app: axum::Router,
     options: ServeOptions,
-    drain: Watched<bool>,
+    drain: WatchedValue<bool>,
 ) -> Result<(), ConnectionError> {
-    let begun = tokio::select! {
+    let detected = tokio::select! {
         biased;
-        begun = FirstBytes::of(stream, options.handshake_timeout) => begun,
+        detected = InspectedStream::detect_protocol(stream, options.handshake_timeout) => detected,
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
-    let (protocol, io) = begun.map_err(ConnectionError::Begin)?;
+    let (protocol, io) = detected.map_err(ConnectionError::ProtocolDetection)?;
     let io = TokioIo::new(io);
     match protocol {
-        Protocol::Http2 => {
+        HttpVersion::Http2 => {
             let service = TowerToHyperService::new(app);
-            let coalescing = Coalescing::default();
+            let coalescing = CoalescingExecutor::default();
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));
@@ -277,13 +277,13 @@ async fn serve_connection(
             let served = until_drained(connection.as_mut(), shut_down, drain);
             Ok(Box::pin(coalescing.drive(served)).await?)
         }
-        Protocol::Http1 => {
+        HttpVersion::Http1 => {
             let app = options.http1.ok_or(ConnectionError::Http1)?;
             let service = TowerToHyperService::new(app);
             let mut builder = http1::Builder::new();
             builder
                 .timer(Timer)
-                .header_read_timeout(HEADERS_LIMIT)
+                .header_read_timeout(HEADER_READ_TIMEOUT)
                 .max_buf_size(HEADERS_BYTES_MAX);
             let connection = pin!(builder.serve_connection(io, service).with_upgrades());
             let shut_down = http1::UpgradeableConnection::graceful_shutdown;
@@ -292,7 +292,10 @@ async fn serve_connection(
     }
 }
 
-fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder<Coalescing> {
+fn http2_builder(
+    options: &ServeOptions,
+    executor: CoalescingExecutor,
+) -> http2::Builder<CoalescingExecutor> {
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(Timer)
@@ -314,7 +317,7 @@ fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),
-    drain: Watched<bool>,
+    drain: WatchedValue<bool>,
 ) -> hyper::Result<()> {
     tokio::select! {
         biased;

@@ -33,7 +33,7 @@ const COMMON_NAME: &str = "2.5.4.3";
 #[error("{0}")]
 pub struct TlsError(String);
 
-fn wrong(path: &Path, cause: impl Display) -> TlsError {
+fn file_error(path: &Path, cause: impl Display) -> TlsError {
     let cause = cause.to_string();
     // The message from rustls refers to a peer's certificate and suggests no fix.
     let cause = match cause.contains("UnsupportedCertVersion") {
@@ -57,76 +57,79 @@ pub struct TlsFiles {
 }
 
 /// The parsed certificates, key and settings for one side of a TLS connection.
-struct Identity {
+struct TlsMaterial {
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     authority: Option<RootCertStore>,
-    revoked: Revoked,
+    revoked: RevocationLists,
     /// Path of the certificate file, for error messages.
-    place: PathBuf,
+    error_path: PathBuf,
     rules: TlsRules,
 }
 
 /// Certificate revocation lists (CRLs).
 #[derive(Default)]
-struct Revoked {
+struct RevocationLists {
     lists: Vec<CertificateRevocationListDer<'static>>,
     /// Path of the CRL file, for error messages.
-    place: PathBuf,
+    error_path: PathBuf,
 }
 
-impl Revoked {
+impl RevocationLists {
     /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
-    fn read(path: &Path) -> Result<Revoked, TlsError> {
-        let bytes = std::fs::read(path).map_err(|cause| wrong(path, cause))?;
+    fn read(path: &Path) -> Result<RevocationLists, TlsError> {
+        let bytes = std::fs::read(path).map_err(|cause| file_error(path, cause))?;
         let read = CertificateRevocationListDer::pem_slice_iter(&bytes);
         let read: Result<Vec<_>, pem::Error> = read.collect();
-        let mut lists = read.map_err(|cause| wrong(path, cause))?;
+        let mut lists = read.map_err(|cause| file_error(path, cause))?;
         if lists.is_empty() {
             lists.push(bytes.into());
         }
-        let place = path.to_owned();
-        Ok(Revoked { lists, place })
+        let error_path = path.to_owned();
+        Ok(RevocationLists { lists, error_path })
     }
 }
 
 impl TlsFiles {
     /// Reads the certificate, key and CA files, and the CRLs in the file `revoked`.
-    fn read_all(&self, revoked: Option<&Path>) -> Result<Identity, TlsError> {
-        let revoked = revoked.map(Revoked::read).transpose()?.unwrap_or_default();
-        Ok(Identity {
+    fn read_with_crls(&self, revoked: Option<&Path>) -> Result<TlsMaterial, TlsError> {
+        let revoked = revoked
+            .map(RevocationLists::read)
+            .transpose()?
+            .unwrap_or_default();
+        Ok(TlsMaterial {
             revoked,
             ..self.read()?
         })
     }
 
-    fn read(&self) -> Result<Identity, TlsError> {
-        let authority = self.authority.as_deref().map(roots).transpose()?;
-        Ok(Identity {
+    fn read(&self) -> Result<TlsMaterial, TlsError> {
+        let authority = self.authority.as_deref().map(load_roots).transpose()?;
+        Ok(TlsMaterial {
             certificates: certificates(&self.certificate)?,
-            key: PrivateKeyDer::from_pem_file(&self.key).map_err(|e| wrong(&self.key, e))?,
+            key: PrivateKeyDer::from_pem_file(&self.key).map_err(|e| file_error(&self.key, e))?,
             authority,
-            revoked: Revoked::default(),
-            place: self.certificate.clone(),
+            revoked: RevocationLists::default(),
+            error_path: self.certificate.clone(),
             rules: self.rules.clone(),
         })
     }
 }
 
-impl Identity {
+impl TlsMaterial {
     fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
         let all = provider();
-        if !self.rules.fits(&all) {
+        if !self.rules.is_supported_by(&all) {
             let wanted = self.rules.suites.join(", ");
             return Err(TlsError(format!(
                 "none of the cipher suites is supported: {wanted}"
             )));
         }
-        Ok(self.rules.narrow(&all))
+        Ok(self.rules.restrict(&all))
     }
 
     fn server(self) -> Result<ServerConfig, TlsError> {
-        let failed = |cause: &dyn Display| wrong(&self.place, cause);
+        let failed = |cause: &dyn Display| file_error(&self.error_path, cause);
         let builder = ServerConfig::builder_with_provider(self.provider()?)
             .with_protocol_versions(&self.rules.versions())
             .map_err(|cause| failed(&cause))?;
@@ -140,8 +143,9 @@ impl Identity {
                     .with_crls(self.revoked.lists)
                     .allow_unknown_revocation_status();
                 let verifier = verifier.build();
-                let verifier =
-                    verifier.map_err(|cause| unusable(cause, &self.revoked.place, &self.place))?;
+                let verifier = verifier.map_err(|cause| {
+                    verifier_error(cause, &self.revoked.error_path, &self.error_path)
+                })?;
                 builder.with_client_cert_verifier(verifier)
             }
         };
@@ -151,29 +155,30 @@ impl Identity {
         Ok(config)
     }
 
-    /// Builds the client configuration. If `checks` is set, the server's certificate must be signed by the CA.
-    fn client(self, checks: bool) -> Result<ClientConfig, TlsError> {
-        let failed = |cause: &dyn Display| wrong(&self.place, cause);
+    /// Builds the client configuration. If `verify_server` is set, the server's certificate must be signed by the CA.
+    fn client(self, verify_server: bool) -> Result<ClientConfig, TlsError> {
+        let failed = |cause: &dyn Display| file_error(&self.error_path, cause);
         let builder = ClientConfig::builder_with_provider(self.provider()?)
             .with_protocol_versions(&self.rules.versions())
             .map_err(|cause| failed(&cause))?;
-        let builder = if checks {
+        let builder = if verify_server {
             let authority = self.authority;
-            let nobody = || failed(&"no authority to check servers with");
-            let roots = Arc::new(authority.ok_or_else(nobody)?);
+            let missing_ca = || failed(&"no authority to check servers with");
+            let roots = Arc::new(authority.ok_or_else(missing_ca)?);
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider());
             let verifier = verifier
                 .with_crls(self.revoked.lists)
                 .allow_unknown_revocation_status();
             let verifier = verifier.build();
-            let verifier =
-                verifier.map_err(|cause| unusable(cause, &self.revoked.place, &self.place))?;
+            let verifier = verifier.map_err(|cause| {
+                verifier_error(cause, &self.revoked.error_path, &self.error_path)
+            })?;
             builder.with_webpki_verifier(verifier)
         } else {
-            let anybody = Arc::new(Anybody(provider()));
+            let accept_any = Arc::new(AcceptAnyServerCert(provider()));
             builder
                 .dangerous()
-                .with_custom_certificate_verifier(anybody)
+                .with_custom_certificate_verifier(accept_any)
         };
         let config = builder.with_client_auth_cert(self.certificates, self.key);
         let mut config = config.map_err(|cause| failed(&cause))?;
@@ -184,22 +189,22 @@ impl Identity {
 
 /// Converts an error from building a verifier. The message names the CRL file `revoked` for an invalid CRL, and the
 /// certificate file otherwise.
-fn unusable(cause: VerifierBuilderError, revoked: &Path, place: &Path) -> TlsError {
+fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path) -> TlsError {
     match &cause {
-        VerifierBuilderError::InvalidCrl(_) => wrong(
+        VerifierBuilderError::InvalidCrl(_) => file_error(
             revoked,
             format!(
                 "{cause}; it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
             ),
         ),
-        _ => wrong(place, cause),
+        _ => file_error(error_path, cause),
     }
 }
 
 /// In-memory PEM data that replaces [`TlsFiles`] in a simulation, which reads no files.
 #[cfg(simulated)]
 #[derive(Clone, Copy)]
-pub struct TlsTexts {
+pub struct TlsPemData {
     /// The certificate.
     pub certificate: &'static [u8],
     /// The private key of the certificate.
@@ -209,20 +214,22 @@ pub struct TlsTexts {
 }
 
 #[cfg(simulated)]
-impl TlsTexts {
-    fn read(self) -> Result<Identity, TlsError> {
-        let place = PathBuf::from("simulated");
+impl TlsPemData {
+    fn read(self) -> Result<TlsMaterial, TlsError> {
+        let error_path = PathBuf::from("simulated");
         let parse = |text| CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
         let mut authority = RootCertStore::empty();
-        for certificate in parse(self.authority).map_err(|e| wrong(&place, e))? {
-            authority.add(certificate).map_err(|e| wrong(&place, e))?;
+        for certificate in parse(self.authority).map_err(|e| file_error(&error_path, e))? {
+            authority
+                .add(certificate)
+                .map_err(|e| file_error(&error_path, e))?;
         }
-        Ok(Identity {
-            certificates: parse(self.certificate).map_err(|e| wrong(&place, e))?,
-            key: PrivateKeyDer::from_pem_slice(self.key).map_err(|e| wrong(&place, e))?,
+        Ok(TlsMaterial {
+            certificates: parse(self.certificate).map_err(|e| file_error(&error_path, e))?,
+            key: PrivateKeyDer::from_pem_slice(self.key).map_err(|e| file_error(&error_path, e))?,
             authority: Some(authority),
-            revoked: Revoked::default(),
-            place,
+            revoked: RevocationLists::default(),
+            error_path,
             rules: TlsRules::default(),
         })
     }
@@ -238,26 +245,28 @@ fn provider() -> Arc<CryptoProvider> {
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    let certificates: Vec<_> = read.map_err(|cause| wrong(path, cause))?;
+    let certificates: Vec<_> = read.map_err(|cause| file_error(path, cause))?;
     if certificates.is_empty() {
-        return Err(wrong(path, "no certificate in it"));
+        return Err(file_error(path, "no certificate in it"));
     }
     Ok(certificates)
 }
 
-fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
+fn load_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(path)? {
-        roots.add(certificate).map_err(|cause| wrong(path, cause))?;
+        roots
+            .add(certificate)
+            .map_err(|cause| file_error(path, cause))?;
     }
     Ok(roots)
 }
 
 /// A verifier that accepts any server certificate, provided that the server holds its private key.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyServerCert(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyServerCert {
     fn verify_server_cert(
         &self,
         _certificate: &CertificateDer<'_>,
@@ -295,26 +304,32 @@ impl ServerCertVerifier for Anybody {
 }
 
 /// A function that builds a TLS configuration from the current contents of its files.
-type Make<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
+type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
 /// A TLS configuration that is reloaded for every connection, with the last valid one as a fallback.
-struct Reloaded<C> {
-    make: Make<C>,
-    last: Mutex<Arc<C>>,
+struct ReloadingConfig<C> {
+    loader: ConfigLoader<C>,
+    last_valid: Mutex<Arc<C>>,
 }
 
-impl<C> Reloaded<C> {
-    fn load(make: Make<C>) -> Result<Self, TlsError> {
-        let last = Mutex::new(Arc::new(make()?));
-        Ok(Reloaded { make, last })
+impl<C> ReloadingConfig<C> {
+    fn load(loader: ConfigLoader<C>) -> Result<Self, TlsError> {
+        let last = Mutex::new(Arc::new(loader()?));
+        Ok(ReloadingConfig {
+            loader,
+            last_valid: last,
+        })
     }
 
     /// Reloads the configuration. Returns the last valid one if that fails, for example while the files are being
     /// replaced.
     fn current(&self) -> Arc<C> {
-        let made = (self.make)();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        match made {
+        let loaded = (self.loader)();
+        let mut last = self
+            .last_valid
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        match loaded {
             Ok(config) => *last = Arc::new(config),
             Err(error) => tracing::warn!(%error, "certificates cannot be read again"),
         }
@@ -324,7 +339,7 @@ impl<C> Reloaded<C> {
 
 /// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ServerTls(Arc<Reloaded<ServerConfig>>);
+pub struct ServerTls(Arc<ReloadingConfig<ServerConfig>>);
 
 impl ServerTls {
     /// Loads the configuration from `files`.
@@ -341,8 +356,8 @@ impl ServerTls {
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ServerTls, TlsError> {
-        let make = Box::new(move || files.read_all(revoked.as_deref())?.server());
-        Reloaded::load(make).map(|loaded| ServerTls(Arc::new(loaded)))
+        let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.server());
+        ReloadingConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
     /// Builds the configuration of a simulated listener from in-memory PEM data.
@@ -350,9 +365,9 @@ impl ServerTls {
     /// # Errors
     /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
-    pub fn simulated(texts: TlsTexts) -> Result<ServerTls, TlsError> {
-        let make = Box::new(move || texts.read()?.server());
-        Reloaded::load(make).map(|loaded| ServerTls(Arc::new(loaded)))
+    pub fn simulated(texts: TlsPemData) -> Result<ServerTls, TlsError> {
+        let loader = Box::new(move || texts.read()?.server());
+        ReloadingConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
     pub(super) async fn accept<S>(&self, stream: S) -> io::Result<server::TlsStream<S>>
@@ -365,7 +380,7 @@ impl ServerTls {
 
 /// Client-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ClientTls(Arc<Reloaded<ClientConfig>>);
+pub struct ClientTls(Arc<ReloadingConfig<ClientConfig>>);
 
 impl ClientTls {
     /// Loads the configuration from `files`.
@@ -382,25 +397,25 @@ impl ClientTls {
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || files.read_all(revoked.as_deref())?.client(true));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+        let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.client(true));
+        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Loads a configuration without a client certificate. Servers are verified against the CA file `authority`.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
-    pub fn nameless(authority: PathBuf) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || {
+    pub fn without_client_cert(authority: PathBuf) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || {
             let builder = ClientConfig::builder_with_provider(provider())
                 .with_safe_default_protocol_versions()
-                .map_err(|cause| wrong(&authority, cause))?;
-            let builder = builder.with_root_certificates(roots(&authority)?);
+                .map_err(|cause| file_error(&authority, cause))?;
+            let builder = builder.with_root_certificates(load_roots(&authority)?);
             let mut config = builder.with_no_client_auth();
             config.alpn_protocols = vec![HTTP_2.to_vec()];
             Ok(config)
         });
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Loads a configuration that does not verify server certificates. The connection is encrypted, but the server is
@@ -408,9 +423,9 @@ impl ClientTls {
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
-    pub fn believing_anybody(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || files.read()?.client(false));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+    pub fn insecure_skip_verify(files: TlsFiles) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || files.read()?.client(false));
+        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Builds the configuration of a simulated client, or of a simulated member dialling its peers, from in-memory PEM
@@ -419,9 +434,9 @@ impl ClientTls {
     /// # Errors
     /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
-    pub fn simulated(texts: TlsTexts) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || texts.read()?.client(true));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+    pub fn simulated(texts: TlsPemData) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || texts.read()?.client(true));
+        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Performs the client handshake. `address` is `host:port`, and the server's certificate must be valid for the

@@ -20,29 +20,29 @@ pub struct TlsRules {
 
 impl TlsRules {
     /// Returns whether the list of suites is empty or `provider` supports at least one of them.
-    pub(super) fn fits(&self, provider: &CryptoProvider) -> bool {
-        let known = |suite: &SupportedCipherSuite| self.names(suite);
+    pub(super) fn is_supported_by(&self, provider: &CryptoProvider) -> bool {
+        let known = |suite: &SupportedCipherSuite| self.lists_suite(suite);
         self.suites.is_empty() || provider.cipher_suites.iter().any(known)
     }
 
     /// Returns a copy of `provider` with only the allowed cipher suites.
-    pub(super) fn narrow(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
-        let mut narrow = provider.clone();
+    pub(super) fn restrict(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
+        let mut restricted = provider.clone();
         if !self.suites.is_empty() {
-            let is_spoken =
-                |suite: &SupportedCipherSuite| suite.tls13().is_some() || self.names(suite);
-            narrow.cipher_suites.retain(is_spoken);
+            let is_allowed =
+                |suite: &SupportedCipherSuite| suite.tls13().is_some() || self.lists_suite(suite);
+            restricted.cipher_suites.retain(is_allowed);
         }
-        Arc::new(narrow)
+        Arc::new(restricted)
     }
 
     pub(super) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
         let versions = [(self.without_1_2, &TLS12), (self.without_1_3, &TLS13)];
-        let spoken = versions.into_iter().filter(|(without, _)| !without);
-        spoken.map(|(_, version)| version).collect()
+        let allowed = versions.into_iter().filter(|(without, _)| !without);
+        allowed.map(|(_, version)| version).collect()
     }
 
-    fn names(&self, suite: &SupportedCipherSuite) -> bool {
+    fn lists_suite(&self, suite: &SupportedCipherSuite) -> bool {
         // Only rustls prefixes the names of TLS 1.3 suites with `TLS13_`.
         let name = suite
             .suite()
@@ -50,7 +50,7 @@ impl TlsRules {
             .unwrap_or_default()
             .replace("TLS13_", "TLS_");
         // Go also accepts names without the hash suffix.
-        let is_it = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
-        self.suites.iter().any(is_it)
+        let is_match = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
+        self.suites.iter().any(is_match)
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of unary and streaming calls on a healthy or slightly lossy network.
 
+use super::fixture::{PINGS, TestServer, channel, client, simulate, sleep_ms};
 use super::probe::{ProbeClient, item};
-use super::world::{PINGS, World, channel, client, simulate, sleep_ms};
 use bytes::Bytes;
 use madsim::net::NetSim;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
 #[test]
-fn every_kind_of_call_works_and_keeps_order_on_a_lossy_network() {
+fn unary_and_streaming_calls_keep_order_on_lossy_network() {
     for seed in 0..5 {
         simulate(seed, 0.05, || async {
-            let _world = World::new(Some(PINGS)).await;
+            let _server = TestServer::new(Some(PINGS)).await;
             let mut client = client(None);
 
             let echoed = loop {
                 // A packet lost while connecting appears as a refused connection.
                 match client.echo(item(7, 0)).await {
-                    Ok(answer) => break answer.into_inner(),
+                    Ok(response) => break response.into_inner(),
                     Err(status) => assert!(crate::platform::is_unsent(&status), "{status}"),
                 }
             };
@@ -32,34 +32,38 @@ fn every_kind_of_call_works_and_keeps_order_on_a_lossy_network() {
             assert_eq!(numbers, (0..50).collect::<Vec<_>>());
 
             let (sender, receiver) = tokio::sync::mpsc::channel(4);
-            let answers = client.exchange(ReceiverStream::new(receiver)).await;
-            let mut answers = answers.unwrap().into_inner();
+            let responses = client.exchange(ReceiverStream::new(receiver)).await;
+            let mut responses = responses.unwrap().into_inner();
             for number in 0..50 {
                 sender.send(item(number, 0)).await.unwrap();
-                assert_eq!(answers.message().await.unwrap().unwrap().number, number);
+                assert_eq!(responses.message().await.unwrap().unwrap().number, number);
             }
             drop(sender);
-            assert_eq!(answers.message().await.unwrap(), None, "half-close ends it");
+            assert_eq!(
+                responses.message().await.unwrap(),
+                None,
+                "half-close ends it"
+            );
         });
     }
 }
 
 #[test]
-fn large_bodies_arrive_whole() {
+fn large_bodies_arrive_intact() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let data: Vec<u8> = (0..3_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
         let mut request = item(1, 0);
         request.data = Bytes::from(data);
-        let answer = client(None).echo(request.clone()).await.unwrap();
-        assert_eq!(answer.into_inner(), request);
+        let response = client(None).echo(request.clone()).await.unwrap();
+        assert_eq!(response.into_inner(), request);
     });
 }
 
 #[test]
-fn clones_share_one_connection_and_calls_on_it_run_at_the_same_time() {
+fn channel_clones_run_calls_concurrently() {
     simulate(2, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let channel = channel(None);
         let start = Instant::now();
         let calls: Vec<_> = (0..100)
@@ -72,14 +76,14 @@ fn clones_share_one_connection_and_calls_on_it_run_at_the_same_time() {
             call.await.unwrap().unwrap();
         }
         assert!(start.elapsed() < Duration::from_millis(1_100));
-        assert_eq!(world.probe.finished(), 100);
+        assert_eq!(server.probe.finished(), 100);
     });
 }
 
 #[test]
-fn idle_connection_without_pings_sends_nothing() {
+fn idle_connection_without_keepalive_sends_nothing() {
     simulate(3, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
         sleep_ms(1_000).await;
@@ -90,11 +94,11 @@ fn idle_connection_without_pings_sends_nothing() {
 }
 
 #[test]
-fn same_seed_gives_the_same_run_and_another_seed_another() {
+fn same_seed_gives_same_run_and_different_seeds_differ() {
     let run = |seed| {
         simulate(seed, 0.01, || async {
             let start = Instant::now();
-            let _world = World::new(Some(PINGS)).await;
+            let _server = TestServer::new(Some(PINGS)).await;
             let mut client = client(Some(PINGS));
             for number in 0..100 {
                 // Refused connections are an expected part of the run.

@@ -1,38 +1,38 @@
 //! Tests of simulated clock offset and drift.
 
-use super::world::{simulate, sleep_ms};
+use super::fixture::{simulate, sleep_ms};
 use crate::platform::{Clock, SimClock};
 use std::time::{Duration, SystemTime};
 
-fn close(actual: Duration, expected_ms: u64) {
+fn assert_close(actual: Duration, expected_ms: u64) {
     let expected = Duration::from_millis(expected_ms);
     let difference = actual.abs_diff(expected);
     assert!(difference < Duration::from_millis(2), "{actual:?}");
 }
 
 #[test]
-fn drift_changes_the_rate_and_never_turns_a_clock_back() {
+fn drift_changes_clock_rate_but_never_reverses_it() {
     simulate(1, 0.0, || async {
         let handle = SimClock::new();
         let clock = Clock::simulated(handle.clone());
         sleep_ms(1_000).await;
-        close(clock.mono(), 1_000);
+        assert_close(clock.mono(), 1_000);
         handle.set_drift_ppm(500_000);
         sleep_ms(1_000).await;
-        close(clock.mono(), 2_500);
+        assert_close(clock.mono(), 2_500);
         handle.set_drift_ppm(-500_000);
         sleep_ms(1_000).await;
-        close(clock.mono(), 3_000);
+        assert_close(clock.mono(), 3_000);
         handle.set_drift_ppm(-5_000_000);
         let before = clock.mono();
         sleep_ms(1_000).await;
         assert!(clock.mono() >= before);
-        close(clock.mono(), 3_000);
+        assert_close(clock.mono(), 3_000);
     });
 }
 
 #[test]
-fn offset_moves_the_time_of_day_of_one_member_only() {
+fn offset_shifts_only_the_wall_clock_of_one_member() {
     simulate(1, 0.0, || async {
         let (handle, exact) = (SimClock::new(), Clock::system());
         let clock = Clock::simulated(handle.clone());
@@ -46,7 +46,7 @@ fn offset_moves_the_time_of_day_of_one_member_only() {
         assert!((ahead() - 5.0).abs() < 0.01);
         handle.set_offset_ms(-5_000);
         assert!((ahead() + 5.0).abs() < 0.01);
-        close(clock.mono(), 0);
+        assert_close(clock.mono(), 0);
         handle.set_drift_ppm(1_000_000);
         sleep_ms(1_000).await;
         assert!(
@@ -57,16 +57,16 @@ fn offset_moves_the_time_of_day_of_one_member_only() {
 }
 
 #[test]
-fn restarted_member_starts_at_zero_on_the_same_clock() {
+fn monotonic_clock_restarts_at_zero_and_keeps_its_drift() {
     simulate(1, 0.0, || async {
         let handle = SimClock::new();
         let first = Clock::simulated(handle.clone());
         handle.set_drift_ppm(1_000_000);
         sleep_ms(1_000).await;
-        close(first.mono(), 2_000);
+        assert_close(first.mono(), 2_000);
         let second = Clock::simulated(handle);
-        close(second.mono(), 0);
+        assert_close(second.mono(), 0);
         sleep_ms(1_000).await;
-        close(second.mono(), 2_000);
+        assert_close(second.mono(), 2_000);
     });
 }

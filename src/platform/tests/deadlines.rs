@@ -1,14 +1,14 @@
 //! Tests of client and server deadlines, and of whether a timed-out call may have been executed.
 
+use super::fixture::{SilentFault, TestServer, client, simulate, sleep_ms};
 use super::probe::{Probe, item};
-use super::world::{Fault, World, client, simulate, sleep_ms};
 use crate::platform::{grpc_timeout, is_unsent, with_deadline};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Code, Request};
 
 #[test]
-fn timeout_headers_are_read_as_the_specification_says() {
+fn grpc_timeout_header_is_parsed_per_specification() {
     let parse = |value: &'static str| {
         let mut headers = http::HeaderMap::new();
         headers.insert("grpc-timeout", http::HeaderValue::from_static(value));
@@ -37,9 +37,9 @@ fn timeout_headers_are_read_as_the_specification_says() {
 }
 
 #[test]
-fn client_ends_a_call_at_its_deadline_and_the_server_drops_the_handler() {
+fn client_deadline_fails_the_call_and_cancels_the_handler() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
         let mut request = Request::new(item(0, 60_000));
@@ -52,12 +52,12 @@ fn client_ends_a_call_at_its_deadline_and_the_server_drops_the_handler() {
         assert!(took >= Duration::from_millis(700), "{took:?}");
         assert!(took < Duration::from_millis(702), "{took:?}");
         sleep_ms(20).await;
-        assert_eq!(world.probe.abandoned(), 1);
+        assert_eq!(server.probe.abandoned(), 1);
     });
 }
 
 #[test]
-fn server_ends_a_call_at_its_deadline_by_itself() {
+fn server_enforces_deadline_without_a_client() {
     use tower::Service;
     simulate(1, 0.0, || async {
         let probe = Probe::default();
@@ -81,9 +81,9 @@ fn server_ends_a_call_at_its_deadline_by_itself() {
 }
 
 #[test]
-fn deadline_covers_the_whole_of_a_streaming_call() {
+fn deadline_covers_entire_streaming_call() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let client = client(None);
         let start = Instant::now();
         let read_all = async |request| {
@@ -98,31 +98,31 @@ fn deadline_covers_the_whole_of_a_streaming_call() {
         assert_eq!(status.code(), Code::DeadlineExceeded);
         assert!(start.elapsed() < Duration::from_millis(750));
         sleep_ms(20).await;
-        assert_eq!(world.probe.abandoned(), 1);
+        assert_eq!(server.probe.abandoned(), 1);
     });
 }
 
 #[test]
-fn deadline_in_a_partition_is_perhaps_executed_and_before_a_connection_unsent() {
+fn timeout_is_indeterminate_in_partition_but_unsent_before_connect() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
-        world.break_link(Fault::AnswersLost);
+        server.break_link(SilentFault::ResponsesLost);
         let limit = Duration::from_millis(700);
         let status = with_deadline(limit, item(0, 0), |request| client.echo(request))
             .await
             .unwrap_err();
         assert_eq!(status.code(), Code::DeadlineExceeded);
         assert!(!is_unsent(&status));
-        assert_eq!(world.probe.finished(), 2, "it was executed");
+        assert_eq!(server.probe.finished(), 2, "it was executed");
 
-        let mut fresh = super::world::client(None);
+        let mut fresh = super::fixture::client(None);
         let status = with_deadline(Duration::ZERO, item(0, 0), |request| fresh.echo(request))
             .await
             .unwrap_err();
         assert_eq!(status.code(), Code::DeadlineExceeded);
         assert!(is_unsent(&status), "{status}");
-        assert_eq!(world.probe.started(), 2);
+        assert_eq!(server.probe.started(), 2);
     });
 }

@@ -1,6 +1,6 @@
 //! Tests of simulated disk faults other than power cuts.
 
-use super::world::simulate;
+use super::fixture::simulate;
 use crate::platform::{Backend, Disk, DiskOperation, SimDisk};
 use redb::StorageBackend;
 use std::io::ErrorKind;
@@ -26,7 +26,7 @@ fn content(backend: &Backend) -> Vec<u8> {
 }
 
 #[test]
-fn writes_fail_as_often_as_asked_for_and_change_nothing() {
+fn injected_write_errors_occur_n_times_and_change_nothing() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = one_block(&sim).await;
@@ -50,7 +50,7 @@ fn writes_fail_as_often_as_asked_for_and_change_nothing() {
 }
 
 #[test]
-fn what_a_failed_sync_was_to_keep_is_kept_in_part_and_never_more() {
+fn failed_sync_persists_some_sectors_and_later_sync_adds_none() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..60 {
         kept.insert(simulate(seed, 0.0, move || async move {
@@ -76,7 +76,7 @@ fn what_a_failed_sync_was_to_keep_is_kept_in_part_and_never_more() {
 }
 
 #[test]
-fn a_full_disk_refuses_new_blocks_only() {
+fn full_disk_rejects_only_writes_to_new_blocks() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (_disk, backend) = one_block(&sim).await;
@@ -94,7 +94,7 @@ fn a_full_disk_refuses_new_blocks_only() {
 }
 
 #[test]
-fn a_stalled_disk_ends_no_barrier_until_it_goes_on_or_the_power_is_cut() {
+fn barrier_on_stalled_disk_waits_for_resume_or_power_cut() {
     simulate(1, 0.0, || async {
         for cut in [false, true] {
             let sim = SimDisk::new(1);
@@ -118,7 +118,7 @@ fn a_stalled_disk_ends_no_barrier_until_it_goes_on_or_the_power_is_cut() {
 }
 
 #[test]
-fn rot_changes_what_was_written_and_survives_a_crash() {
+fn bit_rot_corrupts_only_written_blocks_and_survives_crash() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         assert_eq!(sim.rot(3), 0, "there is nothing to rot");
@@ -139,7 +139,7 @@ fn rot_changes_what_was_written_and_survives_a_crash() {
 }
 
 #[test]
-fn whoever_waits_for_a_power_cut_hears_of_it() {
+fn scheduled_power_cut_wakes_waiters() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (_disk, backend) = one_block(&sim).await;

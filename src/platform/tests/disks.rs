@@ -1,6 +1,6 @@
 //! Tests of the simulated disk's durability guarantees, without a database on top.
 
-use super::world::simulate;
+use super::fixture::simulate;
 use crate::platform::{Backend, Disk, SimDisk};
 use redb::StorageBackend;
 use std::time::Duration;
@@ -36,7 +36,7 @@ fn put(backend: &Backend, block: u64, value: u8) {
 }
 
 #[test]
-fn unfinished_database_is_emptied_and_anything_else_is_left_alone() {
+fn only_an_interrupted_database_creation_is_discarded() {
     for (content, expected) in [
         (vec![], 0),
         (vec![0; 5], 0),
@@ -56,7 +56,7 @@ fn unfinished_database_is_emptied_and_anything_else_is_left_alone() {
 }
 
 #[test]
-fn crash_keeps_a_prefix_of_the_synced_batches_and_everything_behind_a_barrier() {
+fn crash_keeps_all_writes_before_a_barrier_and_a_prefix_of_later_syncs() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..200 {
         outcomes.insert(simulate(seed, 0.0, move || async move {
@@ -100,7 +100,7 @@ fn crash_keeps_a_prefix_of_the_synced_batches_and_everything_behind_a_barrier() 
 }
 
 #[test]
-fn barrier_takes_time_only_for_what_was_synced_and_fails_when_the_power_does() {
+fn barrier_waits_only_for_synced_writes_and_fails_on_power_cut() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = four_blocks(&sim).await;
@@ -144,7 +144,7 @@ fn barrier_takes_time_only_for_what_was_synced_and_fails_when_the_power_does() {
 }
 
 #[test]
-fn fuse_blows_after_the_given_operations_and_counters_count() {
+fn power_is_cut_after_n_operations_and_counters_match() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = four_blocks(&sim).await;

@@ -1,7 +1,9 @@
 //! Tests of calls while the server is killed, restarted, partitioned or paused.
 
+use super::fixture::{
+    DETECTION_TIME, PINGS, SilentFault, TestServer, channel, client, simulate, sleep_ms,
+};
 use super::probe::{ProbeClient, item};
-use super::world::{Fault, NOTICED, PINGS, World, channel, client, simulate, sleep_ms};
 use crate::platform::{UNSENT, is_unsent};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -9,10 +11,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 #[test]
-fn killed_server_ends_every_call_at_once_and_the_same_channel_serves_after_a_restart() {
+fn server_kill_fails_open_calls_and_channel_recovers_after_restart() {
     for seed in 0..5 {
         simulate(seed, 0.0, || async {
-            let world = World::new(None).await;
+            let server = TestServer::new(None).await;
             let client = client(None);
             let mut unary_client = client.clone();
             let unary = tokio::spawn(async move { unary_client.echo(item(0, 60_000)).await });
@@ -26,7 +28,7 @@ fn killed_server_ends_every_call_at_once_and_the_same_channel_serves_after_a_res
             sleep_ms(50).await;
 
             let start = Instant::now();
-            world.kill();
+            server.kill();
             for status in [
                 unary.await.unwrap().unwrap_err(),
                 tail.get_mut().message().await.unwrap_err(),
@@ -42,18 +44,18 @@ fn killed_server_ends_every_call_at_once_and_the_same_channel_serves_after_a_res
             assert!(is_unsent(&refused));
             assert!(refused.message().starts_with(UNSENT), "{refused}");
 
-            world.restart().await;
+            server.restart().await;
             client.clone().echo(item(1, 0)).await.unwrap();
         });
     }
 }
 
 #[test]
-fn pings_end_a_silenced_call_in_time_and_the_same_channel_serves_after_the_heal() {
-    for fault in Fault::ALL {
+fn keepalive_detects_silent_fault_and_channel_recovers_after_heal() {
+    for fault in SilentFault::ALL {
         for seed in 0..5 {
             simulate(seed, 0.0, move || async move {
-                let world = World::new(None).await;
+                let server = TestServer::new(None).await;
                 let mut client = client(Some(PINGS));
                 client.echo(item(0, 0)).await.unwrap();
                 let mut waiting = client.clone();
@@ -62,7 +64,7 @@ fn pings_end_a_silenced_call_in_time_and_the_same_channel_serves_after_the_heal(
                 sleep_ms(100).await;
 
                 let start = Instant::now();
-                world.break_link(fault);
+                server.break_link(fault);
                 let status = call.await.unwrap().unwrap_err();
                 assert_eq!(status.code(), Code::Unavailable, "{fault:?}: {status}");
                 assert!(!is_unsent(&status), "{fault:?}: {status}");
@@ -73,13 +75,13 @@ fn pings_end_a_silenced_call_in_time_and_the_same_channel_serves_after_the_heal(
                 };
                 assert_eq!(broken.code(), Code::Unavailable, "{fault:?}: {broken}");
                 assert!(
-                    start.elapsed() < NOTICED,
+                    start.elapsed() < DETECTION_TIME,
                     "{fault:?}: {:?}",
                     start.elapsed()
                 );
 
                 sleep_ms(20_000).await;
-                world.heal(fault);
+                server.heal(fault);
                 let start = Instant::now();
                 client.echo(item(1, 0)).await.unwrap();
                 assert!(start.elapsed() < Duration::from_millis(100), "{fault:?}");
@@ -89,14 +91,14 @@ fn pings_end_a_silenced_call_in_time_and_the_same_channel_serves_after_the_heal(
 }
 
 #[test]
-fn without_pings_a_silenced_call_hangs_and_a_reset_ends_it() {
-    for fault in Fault::ALL {
+fn without_keepalive_a_silent_fault_hangs_the_call_until_reset() {
+    for fault in SilentFault::ALL {
         simulate(1, 0.0, move || async move {
-            let world = World::new(None).await;
+            let server = TestServer::new(None).await;
             let channel = channel(None);
             let mut client = ProbeClient::new(channel.clone());
             client.echo(item(0, 0)).await.unwrap();
-            world.break_link(fault);
+            server.break_link(fault);
             let mut waiting = client.clone();
             let mut call = tokio::spawn(async move { waiting.echo(item(0, 10)).await });
             let waited = timeout(Duration::from_secs(60), &mut call).await;
@@ -109,50 +111,54 @@ fn without_pings_a_silenced_call_hangs_and_a_reset_ends_it() {
             assert!(!is_unsent(&status), "{fault:?}: {status}");
             assert!(start.elapsed() < Duration::from_millis(1), "{fault:?}");
 
-            world.heal(fault);
+            server.heal(fault);
             client.echo(item(1, 0)).await.unwrap();
         });
     }
 }
 
 #[test]
-fn server_pings_drop_the_handlers_of_a_client_that_went_silent() {
-    for fault in [Fault::Partition, Fault::RequestsLost, Fault::AnswersLost] {
+fn server_keepalive_cancels_handlers_of_unreachable_client() {
+    for fault in [
+        SilentFault::Partition,
+        SilentFault::RequestsLost,
+        SilentFault::ResponsesLost,
+    ] {
         simulate(1, 0.0, move || async move {
-            let world = World::new(Some(PINGS)).await;
+            let server = TestServer::new(Some(PINGS)).await;
             let mut client = client(None);
             tokio::spawn(async move { client.echo(item(0, 60_000)).await });
             sleep_ms(100).await;
-            assert_eq!(world.probe.started(), 1);
-            world.break_link(fault);
-            tokio::time::sleep(NOTICED).await;
-            assert_eq!(world.probe.abandoned(), 1, "{fault:?}");
+            assert_eq!(server.probe.started(), 1);
+            server.break_link(fault);
+            tokio::time::sleep(DETECTION_TIME).await;
+            assert_eq!(server.probe.abandoned(), 1, "{fault:?}");
         });
     }
 }
 
 #[test]
-fn client_that_gives_up_a_call_ends_its_handler_and_keeps_the_connection() {
+fn cancelled_call_drops_its_handler_and_keeps_the_connection() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let mut client = client(None);
         let mut other = client.clone();
         let other = tokio::spawn(async move { other.echo(item(0, 1_000)).await });
-        let given_up = timeout(Duration::from_millis(100), client.echo(item(0, 60_000))).await;
-        assert!(given_up.is_err());
+        let timed_out = timeout(Duration::from_millis(100), client.echo(item(0, 60_000))).await;
+        assert!(timed_out.is_err());
         let mut tail = client.tail(item(1_000, 1_000)).await.unwrap().into_inner();
         assert!(tail.message().await.unwrap().is_some());
         drop(tail);
         sleep_ms(20).await;
-        assert_eq!(world.probe.abandoned(), 2);
+        assert_eq!(server.probe.abandoned(), 2);
         other.await.unwrap().unwrap();
     });
 }
 
 #[test]
-fn stream_outlives_the_channel_it_was_opened_on() {
+fn stream_outlives_its_channel() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let mut tail = client(None).tail(item(10, 100)).await.unwrap().into_inner();
         let mut count = 0;
         while tail.message().await.unwrap().is_some() {
@@ -163,10 +169,10 @@ fn stream_outlives_the_channel_it_was_opened_on() {
 }
 
 #[test]
-fn waiting_calls_share_one_failed_dial() {
+fn concurrent_calls_share_one_failed_dial() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
-        world.kill();
+        let server = TestServer::new(None).await;
+        server.kill();
         let client = client(None);
         let calls: Vec<_> = (0..20)
             .map(|number| {
@@ -177,13 +183,13 @@ fn waiting_calls_share_one_failed_dial() {
         for call in calls {
             assert!(is_unsent(&call.await.unwrap().unwrap_err()));
         }
-        world.restart().await;
+        server.restart().await;
         client.clone().echo(item(0, 0)).await.unwrap();
     });
 }
 
 #[test]
-fn address_nobody_can_parse_is_an_error_and_no_panic() {
+fn invalid_address_returns_invalid_argument() {
     simulate(1, 0.0, || async {
         let channel = crate::platform::Channel::new("no such host", Default::default());
         let status = ProbeClient::new(channel)

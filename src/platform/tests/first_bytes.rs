@@ -1,34 +1,34 @@
 //! Tests of connections that never send the HTTP/2 preface, or that send an unusual first request.
 
+use super::fixture::{ADDRESS, TestServer, client, simulate, sleep_ms};
 use super::probe::item;
-use super::world::{ADDRESS, World, client, simulate, sleep_ms};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Connects, sends the chunks in `rows` one second apart, and returns the time until the server closed the connection.
-async fn closed_after(rows: &[&[u8]]) -> Duration {
+/// Connects, sends the chunks in `chunks` one second apart, and returns the time until the server closed the connection.
+async fn closed_after(chunks: &[&[u8]]) -> Duration {
     let start = Instant::now();
     let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
-    for row in rows {
-        stream.write_all(row).await.unwrap();
+    for chunk in chunks {
+        stream.write_all(chunk).await.unwrap();
         stream.flush().await.unwrap();
         sleep_ms(1_000).await;
     }
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // Both a reset and an end of stream mean that the connection is closed.
-    let _ = stream.read_to_end(&mut answer).await;
+    let _ = stream.read_to_end(&mut response).await;
     start.elapsed()
 }
 
 #[test]
-fn silence_and_trickle_are_closed_after_five_seconds_and_nonsense_at_once() {
+fn incomplete_preface_times_out_after_5s_and_http1_is_closed_at_once() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let preface: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
         let (seconds, slack) = (Duration::from_secs, Duration::from_millis(50));
-        for (rows, expected) in [
+        for (chunks, expected) in [
             (vec![], seconds(5)),
             (vec![&b"P"[..]], seconds(5)),
             (vec![&preface[..23]], seconds(5)),
@@ -38,23 +38,23 @@ fn silence_and_trickle_are_closed_after_five_seconds_and_nonsense_at_once() {
                 seconds(1),
             ),
         ] {
-            let took = closed_after(&rows).await;
-            assert!(took >= expected, "{rows:?}: {took:?}");
-            assert!(took < expected + slack, "{rows:?}: {took:?}");
+            let took = closed_after(&chunks).await;
+            assert!(took >= expected, "{chunks:?}: {took:?}");
+            assert!(took < expected + slack, "{chunks:?}: {took:?}");
         }
     });
 }
 
 #[test]
-fn connection_that_has_spoken_may_be_silent() {
+fn handshake_timeout_does_not_apply_after_the_preface() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
         let start = Instant::now();
         client.echo(item(0, 60_000)).await.unwrap();
         assert!(start.elapsed() >= Duration::from_secs(60));
-        assert_eq!(world.probe.finished(), 2);
+        assert_eq!(server.probe.finished(), 2);
     });
 }
 
@@ -65,9 +65,9 @@ fn request(stream: u8, headers: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
+fn request_with_url_as_authority_is_accepted() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
         // POST, http, a path, and the Huffman-coded authority `http://127.0.0.1:2379`. The second request refers to it
@@ -79,8 +79,8 @@ fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
         let sent = [&preface[..], &settings, &first, &second].concat();
         stream.write_all(&sent).await.unwrap();
         stream.flush().await.unwrap();
-        let mut answered = Vec::new();
-        while answered.len() < 2 {
+        let mut responses = Vec::new();
+        while responses.len() < 2 {
             let mut header = [0; 9];
             stream.read_exact(&mut header).await.unwrap();
             let [_, middle, low, kind, .., id] = header;
@@ -88,12 +88,12 @@ fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
             stream.read_exact(&mut payload).await.unwrap();
             // Skip SETTINGS and WINDOW_UPDATE frames, which use stream 0.
             if id > 0 {
-                answered.push((id, kind));
+                responses.push((id, kind));
             }
         }
         // The two responses may arrive in either order.
-        answered.sort_unstable();
+        responses.sort_unstable();
         const HEADERS: u8 = 1;
-        assert_eq!(answered, [(1, HEADERS), (3, HEADERS)]);
+        assert_eq!(responses, [(1, HEADERS), (3, HEADERS)]);
     });
 }

@@ -17,7 +17,7 @@ fn any_port() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn calls_of_every_kind_work_over_a_socket_and_stop_ends_the_server() {
+async fn all_call_types_work_over_loopback_and_server_stops_on_signal() {
     let keepalive = Some(Keepalive {
         interval: Duration::from_secs(1),
         timeout: Duration::from_secs(1),
@@ -46,15 +46,15 @@ async fn calls_of_every_kind_work_over_a_socket_and_stop_ends_the_server() {
         assert_eq!(tail.message().await.unwrap().unwrap().number, number);
     }
     let requests = tokio_stream::iter([item(1, 0), item(2, 0)]);
-    let mut answers = client.exchange(requests).await.unwrap().into_inner();
+    let mut responses = client.exchange(requests).await.unwrap().into_inner();
     for number in 1..=2 {
-        assert_eq!(answers.message().await.unwrap().unwrap().number, number);
+        assert_eq!(responses.message().await.unwrap().unwrap().number, number);
     }
     let limit = Duration::from_millis(50);
     let late = with_deadline(limit, item(0, 60_000), |request| client.echo(request)).await;
     assert_eq!(late.unwrap_err().code(), Code::DeadlineExceeded);
 
-    drop((tail, answers));
+    drop((tail, responses));
     stop.send_replace(true);
     server.await.unwrap();
     assert_eq!((probe.started(), probe.finished()), (4, 3));
@@ -65,7 +65,7 @@ async fn calls_of_every_kind_work_over_a_socket_and_stop_ends_the_server() {
 }
 
 #[tokio::test]
-async fn port_in_use_is_named() {
+async fn bind_error_names_the_address_in_use() {
     let listener = bind(any_port()).await.unwrap();
     let address = listener.local_addr();
     let error = bind(address).await.unwrap_err();
@@ -77,7 +77,7 @@ async fn port_in_use_is_named() {
 }
 
 #[tokio::test]
-async fn file_opens_once_and_keeps_what_was_committed() {
+async fn database_file_is_locked_while_open_and_keeps_commits() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("member/store.redb");
     let disk = Disk::file(path.clone());
@@ -89,7 +89,7 @@ async fn file_opens_once_and_keeps_what_was_committed() {
     writing.open_table(table).unwrap().insert(1, 2).unwrap();
     writing.commit().unwrap();
     disk.barrier().await.unwrap();
-    disk.keep().unwrap();
+    disk.mark_initialised().unwrap();
 
     let error = disk.backend().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ResourceBusy);
@@ -104,7 +104,7 @@ async fn file_opens_once_and_keeps_what_was_committed() {
 }
 
 #[test]
-fn file_left_by_an_interrupted_creation_is_made_anew() {
+fn file_from_interrupted_creation_is_recreated() {
     let directory = tempfile::tempdir().unwrap();
     let disk = Disk::file(directory.path().join("store.redb"));
     for content in [&b""[..], &[0; 5_000], b"half a database"] {
@@ -115,13 +115,13 @@ fn file_left_by_an_interrupted_creation_is_made_anew() {
 }
 
 #[test]
-fn blank_file_that_was_complete_once_is_refused() {
+fn blank_file_of_initialised_database_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("store.redb");
     let disk = Disk::file(path.clone());
     let database = Database::builder().create_with_backend(disk.backend().unwrap());
     drop(database.unwrap());
-    disk.keep().unwrap();
+    disk.mark_initialised().unwrap();
     for blank in [0, 5, 1_000_000] {
         std::fs::write(&path, vec![0; blank]).unwrap();
         let error = disk.backend().unwrap_err();
@@ -133,20 +133,20 @@ fn blank_file_that_was_complete_once_is_refused() {
 
 #[cfg(unix)]
 #[test]
-fn none_but_the_owner_may_read_the_file() {
+fn database_file_and_directory_are_private_to_the_owner() {
     use std::os::unix::fs::PermissionsExt;
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("member/store.redb");
     let disk = Disk::file(path.clone());
     disk.backend().unwrap();
-    disk.keep().unwrap();
+    disk.mark_initialised().unwrap();
     let mode = |path: &std::path::Path| path.metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&path), 0o600);
     assert_eq!(mode(path.parent().unwrap()), 0o700);
 }
 
 #[test]
-fn unusable_path_is_named() {
+fn open_error_names_the_path() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().join("store.redb");
     let error = Disk::file(path.clone()).backend().unwrap_err();
@@ -154,7 +154,7 @@ fn unusable_path_is_named() {
 }
 
 #[test]
-fn blocking_work_runs_inside_and_outside_of_any_runtime() {
+fn blocking_works_with_any_runtime_flavour_or_none() {
     assert_eq!(blocking(|| 1), 1);
     let single = tokio::runtime::Builder::new_current_thread().build();
     assert_eq!(single.unwrap().block_on(async { blocking(|| 2) }), 2);
@@ -163,7 +163,7 @@ fn blocking_work_runs_inside_and_outside_of_any_runtime() {
 }
 
 #[test]
-fn clock_and_randomness_are_the_systems() {
+fn system_clock_and_rng_return_plausible_values() {
     let clock = Clock::system();
     let start = clock.mono();
     assert!(clock.mono() >= start);

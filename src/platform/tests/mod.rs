@@ -18,13 +18,13 @@ mod faults;
 #[cfg(simulated)]
 mod first_bytes;
 #[cfg(simulated)]
+mod fixture;
+#[cfg(simulated)]
 mod shutdown;
 #[cfg(simulated)]
 mod simulate;
 #[cfg(simulated)]
 mod torture;
-#[cfg(simulated)]
-mod world;
 
 #[cfg(not(simulated))]
 mod loopback;

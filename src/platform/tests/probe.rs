@@ -12,10 +12,10 @@ pub(super) use pb::probe_client::ProbeClient;
 
 /// Test service that counts its started, finished and cancelled handlers. Clones share the counters.
 #[derive(Clone, Default)]
-pub(super) struct Probe(Arc<Counts>);
+pub(super) struct Probe(Arc<HandlerCounts>);
 
 #[derive(Default)]
-struct Counts {
+struct HandlerCounts {
     started: AtomicU64,
     finished: AtomicU64,
     abandoned: AtomicU64,
@@ -44,9 +44,9 @@ impl Probe {
             .layer(axum::middleware::from_fn(crate::platform::deadline))
     }
 
-    fn begin(&self) -> Running {
+    fn begin(&self) -> HandlerGuard {
         self.0.started.fetch_add(1, Relaxed);
-        Running {
+        HandlerGuard {
             counts: self.0.clone(),
             finished: false,
         }
@@ -54,18 +54,18 @@ impl Probe {
 }
 
 /// Guard that counts a handler as finished or abandoned when it is dropped.
-struct Running {
-    counts: Arc<Counts>,
+struct HandlerGuard {
+    counts: Arc<HandlerCounts>,
     finished: bool,
 }
 
-impl Running {
+impl HandlerGuard {
     fn finish(mut self) {
         self.finished = true;
     }
 }
 
-impl Drop for Running {
+impl Drop for HandlerGuard {
     fn drop(&mut self) {
         let count = if self.finished {
             &self.counts.finished

@@ -1,16 +1,16 @@
 //! Tests of graceful shutdown: open calls finish, and later calls reach the next server.
 
+use super::fixture::{TestServer, client, simulate, sleep_ms};
 use super::probe::item;
-use super::world::{World, client, simulate, sleep_ms};
 use crate::platform::{SHUTDOWN_GRACE, is_unsent};
 use std::time::Duration;
 use tonic::Code;
 
 #[test]
-fn open_calls_finish_and_the_next_call_on_the_same_channel_works() {
+fn graceful_stop_finishes_open_calls_and_channel_reconnects() {
     for seed in 0..5 {
         simulate(seed, 0.0, || async {
-            let mut world = World::new(None).await;
+            let mut server = TestServer::new(None).await;
             let mut client = client(None);
             let mut tail = client.tail(item(10, 100)).await.unwrap().into_inner();
             let mut waiting = client.clone();
@@ -24,7 +24,7 @@ fn open_calls_finish_and_the_next_call_on_the_same_channel_works() {
                 }
                 count
             });
-            let took = world.stop_and_listen_again().await;
+            let took = server.stop_and_listen_again().await;
             assert!(took >= Duration::from_millis(500), "{took:?}");
             assert!(took < SHUTDOWN_GRACE, "{took:?}");
             assert_eq!(reader.await.unwrap(), 10);
@@ -36,14 +36,14 @@ fn open_calls_finish_and_the_next_call_on_the_same_channel_works() {
 }
 
 #[test]
-fn call_that_does_not_end_is_cut_after_the_grace() {
+fn unfinished_call_is_aborted_after_the_grace_period() {
     simulate(1, 0.0, || async {
-        let mut world = World::new(None).await;
+        let mut server = TestServer::new(None).await;
         let mut client = client(None);
         let mut waiting = client.clone();
         let call = tokio::spawn(async move { waiting.echo(item(0, 60_000)).await });
         sleep_ms(100).await;
-        let took = world.stop_and_listen_again().await;
+        let took = server.stop_and_listen_again().await;
         assert!(took >= SHUTDOWN_GRACE, "{took:?}");
         assert!(
             took < SHUTDOWN_GRACE + Duration::from_millis(50),
@@ -53,19 +53,19 @@ fn call_that_does_not_end_is_cut_after_the_grace() {
         assert_eq!(status.code(), Code::Unavailable);
         assert!(!is_unsent(&status));
         sleep_ms(20).await;
-        assert_eq!(world.probe.abandoned(), 1);
+        assert_eq!(server.probe.abandoned(), 1);
         client.echo(item(1, 0)).await.unwrap();
     });
 }
 
 #[test]
-fn call_made_while_the_server_stops_is_never_lost_without_a_word() {
+fn call_reported_as_unsent_during_shutdown_was_never_executed() {
     // Start calls at many points around the stop. Each one succeeds, is reported as unsent, or has an unknown outcome.
     // The server must have started all successful calls, and none of the unsent ones.
     let mut retried_or_refused = 0;
     for seed in 0..20 {
         retried_or_refused += simulate(seed, 0.0, move || async move {
-            let mut world = World::new(None).await;
+            let mut server = TestServer::new(None).await;
             let mut client = client(None);
             client.echo(item(0, 0)).await.unwrap();
             let calls: Vec<_> = (0..60)
@@ -78,7 +78,7 @@ fn call_made_while_the_server_stops_is_never_lost_without_a_word() {
                 })
                 .collect();
             sleep_ms(5).await;
-            world.stop_and_listen_again().await;
+            server.stop_and_listen_again().await;
             let (mut answered, mut lost, mut unsent) = (1, 0, 0);
             for call in calls {
                 match call.await.unwrap() {
@@ -87,7 +87,7 @@ fn call_made_while_the_server_stops_is_never_lost_without_a_word() {
                     Err(_) => lost += 1,
                 }
             }
-            let started = world.probe.started();
+            let started = server.probe.started();
             assert!(started >= answered, "{started} {answered}");
             assert!(started <= answered + lost, "{started} {answered} {lost}");
             client.echo(item(1, 0)).await.unwrap();

@@ -10,9 +10,9 @@ use std::time::Duration;
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// A type-erased test future. Without the erasure, the runtime, its tasks and threads would be compiled once per test.
-type Story = Pin<Box<dyn Future<Output = ()> + Send>>;
+type TestFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs `story` in a new simulation and returns its result. It uses a fresh thread, because an earlier seed would leave
+/// Runs `test` in a new simulation and returns its result. It uses a fresh thread, because an earlier seed would leave
 /// state on the current one.
 ///
 /// If `machine` gives a name and an IP address, the test runs on such a node. Otherwise it runs on the main node, which
@@ -21,31 +21,31 @@ pub(crate) fn simulate<T, Fut>(
     seed: u64,
     config: Config,
     machine: Option<(&str, &str)>,
-    story: impl FnOnce() -> Fut + Send + 'static,
+    test: impl FnOnce() -> Fut + Send + 'static,
 ) -> T
 where
     T: Send + 'static,
     Fut: Future<Output = T> + Send + 'static,
 {
-    let told = Arc::new(Mutex::new(None));
-    let teller = Arc::clone(&told);
-    let story = move || -> Story {
-        let story = story();
+    let slot = Arc::new(Mutex::new(None));
+    let slot_for_test = Arc::clone(&slot);
+    let test = move || -> TestFuture {
+        let test = test();
         Box::pin(async move {
-            let result = story.await;
-            *teller.lock().unwrap() = Some(result);
+            let result = test.await;
+            *slot_for_test.lock().unwrap() = Some(result);
         })
     };
-    tell(seed, config, machine, Box::new(story));
-    let result = told.lock().unwrap().take();
+    run_on_new_thread(seed, config, machine, Box::new(test));
+    let result = slot.lock().unwrap().take();
     result.expect("a story that ended has told its result")
 }
 
-fn tell(
+fn run_on_new_thread(
     seed: u64,
     config: Config,
     machine: Option<(&str, &str)>,
-    story: Box<dyn FnOnce() -> Story + Send>,
+    test: Box<dyn FnOnce() -> TestFuture + Send>,
 ) {
     let machine = machine.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
     let simulation = std::thread::spawn(move || {
@@ -53,9 +53,9 @@ fn tell(
         runtime.set_time_limit(TIME_LIMIT);
         if let Some((name, ip)) = machine {
             let machine = runtime.create_node().name(name).ip(ip).build();
-            runtime.block_on(async move { machine.spawn(story()).await.unwrap() });
+            runtime.block_on(async move { machine.spawn(test()).await.unwrap() });
         } else {
-            runtime.block_on(async move { story().await });
+            runtime.block_on(async move { test().await });
         }
     });
     if let Err(panic) = simulation.join() {

@@ -1,8 +1,8 @@
 //! Crash test of redb with power cuts at random times. No acknowledged row may be lost, no unwritten row may appear,
 //! and the database must always reopen.
 
-use super::world::simulate;
-use crate::platform::seeded::Seeded;
+use super::fixture::simulate;
+use crate::platform::seeded_rng::SeededRng;
 use crate::platform::{Disk, SimDisk};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ const COMMITS_MAX: u64 = 40;
 
 /// The point at which the test treats a row as acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Acknowledge {
+enum AckPolicy {
     AfterTheBarrier,
     /// A deliberate bug that the test must detect.
     BeforeTheBarrier,
@@ -22,7 +22,7 @@ enum Acknowledge {
 
 /// The rows that the database must, or may, contain after a crash.
 #[derive(Default)]
-struct Promises {
+struct ExpectedRows {
     acknowledged: BTreeMap<u64, Vec<u8>>,
     /// Rows whose commit has started but which are not acknowledged yet, in commit order.
     in_flight: Vec<(u64, Vec<u8>)>,
@@ -31,7 +31,7 @@ struct Promises {
 
 /// Statistics of one run of the crash test.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Outcome {
+struct CrashTestOutcome {
     acknowledged: usize,
     lost: usize,
     in_flight: usize,
@@ -39,13 +39,13 @@ struct Outcome {
     fingerprint: u64,
 }
 
-impl Promises {
+impl ExpectedRows {
     fn acknowledge_all(&mut self) {
         self.acknowledged.extend(self.in_flight.drain(..));
     }
 
     /// Checks the recovered `rows` against the expected ones, then adopts them as the new baseline.
-    fn check(&mut self, rows: BTreeMap<u64, Vec<u8>>, outcome: &mut Outcome) {
+    fn check(&mut self, rows: BTreeMap<u64, Vec<u8>>, outcome: &mut CrashTestOutcome) {
         for (row, data) in &self.acknowledged {
             match rows.get(row) {
                 Some(kept) => assert_eq!(kept, data, "row {row} changed"),
@@ -97,57 +97,57 @@ fn commit(database: &Database, row: u64, data: &[u8]) -> Result<(), redb::Error>
 async fn write_rows(
     database: &Database,
     disk: &Disk,
-    chance: &mut Seeded,
-    promises: &mut Promises,
-    acknowledge: Acknowledge,
+    rng: &mut SeededRng,
+    expected: &mut ExpectedRows,
+    acknowledge: AckPolicy,
 ) {
     for _ in 0..COMMITS_MAX {
         // One barrier may cover several commits.
-        for _ in 0..=chance.below(3) {
-            let size = 16 + chance.below(3_000);
-            let data: Vec<u8> = (0..size).map(|_| chance.next().to_le_bytes()[0]).collect();
-            let row = promises.next_row;
-            promises.next_row += 1;
-            promises.in_flight.push((row, data.clone()));
+        for _ in 0..=rng.below(3) {
+            let size = 16 + rng.below(3_000);
+            let data: Vec<u8> = (0..size).map(|_| rng.next().to_le_bytes()[0]).collect();
+            let row = expected.next_row;
+            expected.next_row += 1;
+            expected.in_flight.push((row, data.clone()));
             if commit(database, row, &data).is_err() {
                 return;
             }
         }
-        if acknowledge == Acknowledge::BeforeTheBarrier {
-            promises.acknowledge_all();
+        if acknowledge == AckPolicy::BeforeTheBarrier {
+            expected.acknowledge_all();
         }
         if disk.barrier().await.is_err() {
             return;
         }
-        promises.acknowledge_all();
+        expected.acknowledge_all();
     }
 }
 
-async fn torture(seed: u64, acknowledge: Acknowledge) -> Outcome {
-    let mut chance = Seeded::new(!seed);
+async fn torture(seed: u64, acknowledge: AckPolicy) -> CrashTestOutcome {
+    let mut rng = SeededRng::new(!seed);
     let sim = SimDisk::new(seed);
     let disk = Disk::simulated(sim.clone());
-    let (mut promises, mut outcome) = (Promises::default(), Outcome::default());
+    let (mut expected, mut outcome) = (ExpectedRows::default(), CrashTestOutcome::default());
     for boot in 0..=BOOTS {
         let database = Database::builder()
             .create_with_backend(disk.backend().unwrap())
             .unwrap_or_else(|error| panic!("seed {seed}, boot {boot}: {error}"));
-        promises.check(read_all(&database), &mut outcome);
+        expected.check(read_all(&database), &mut outcome);
         if boot == BOOTS {
             break;
         }
         // Cut the power either during a commit or while a barrier is waiting.
-        let crash = if chance.coin() {
-            sim.set_fuse(Some(chance.below(300)));
+        let crash = if rng.coin_flip() {
+            sim.set_fuse(Some(rng.below(300)));
             None
         } else {
-            let (sim, after) = (sim.clone(), Duration::from_micros(chance.below(60_000)));
+            let (sim, after) = (sim.clone(), Duration::from_micros(rng.below(60_000)));
             Some(tokio::spawn(async move {
                 tokio::time::sleep(after).await;
                 sim.cut_power();
             }))
         };
-        write_rows(&database, &disk, &mut chance, &mut promises, acknowledge).await;
+        write_rows(&database, &disk, &mut rng, &mut expected, acknowledge).await;
         if let Some(crash) = crash {
             crash.abort();
         }
@@ -155,24 +155,24 @@ async fn torture(seed: u64, acknowledge: Acknowledge) -> Outcome {
         drop(database);
         sim.crash();
     }
-    outcome.acknowledged = promises.acknowledged.len();
+    outcome.acknowledged = expected.acknowledged.len();
     outcome.fingerprint = sim.fingerprint();
     outcome
 }
 
-fn torture_all(seeds: u64, acknowledge: Acknowledge) -> Vec<Outcome> {
+fn torture_all(seeds: u64, acknowledge: AckPolicy) -> Vec<CrashTestOutcome> {
     (0..seeds)
         .map(|seed| simulate(seed, 0.0, move || torture(seed, acknowledge)))
         .collect()
 }
 
 #[test]
-fn nothing_acknowledged_after_the_barrier_is_lost() {
-    let outcomes = torture_all(200, Acknowledge::AfterTheBarrier);
+fn rows_acknowledged_after_the_barrier_survive_power_cuts() {
+    let outcomes = torture_all(200, AckPolicy::AfterTheBarrier);
     for (seed, outcome) in outcomes.iter().enumerate() {
         assert_eq!(outcome.lost, 0, "seed {seed}: {outcome:?}");
     }
-    let sum = |field: fn(&Outcome) -> usize| outcomes.iter().map(field).sum::<usize>();
+    let sum = |field: fn(&CrashTestOutcome) -> usize| outcomes.iter().map(field).sum::<usize>();
     let (in_flight, kept) = (sum(|o| o.in_flight), sum(|o| o.in_flight_kept));
     assert!(sum(|o| o.acknowledged) > 1_000, "the torture did little");
     assert!(kept > 0, "no crash kept a commit in flight");
@@ -180,13 +180,13 @@ fn nothing_acknowledged_after_the_barrier_is_lost() {
 }
 
 #[test]
-fn acknowledging_before_the_barrier_is_noticed() {
-    let outcomes = torture_all(20, Acknowledge::BeforeTheBarrier);
+fn acknowledging_before_the_barrier_loses_rows() {
+    let outcomes = torture_all(20, AckPolicy::BeforeTheBarrier);
     assert!(outcomes.iter().any(|outcome| outcome.lost > 0));
 }
 
 #[test]
-fn same_seed_leaves_the_same_bytes() {
-    let outcomes = || torture_all(5, Acknowledge::AfterTheBarrier);
+fn same_seed_gives_identical_disk_contents() {
+    let outcomes = || torture_all(5, AckPolicy::AfterTheBarrier);
     assert_eq!(outcomes(), outcomes());
 }

@@ -14,11 +14,11 @@ pub fn rfc3339(nanos: i64) -> String {
 /// The clock of one member, created when the member starts. Clones show the same time.
 #[derive(Clone, Debug)]
 pub struct Clock {
-    start: Start,
+    start: ClockSource,
 }
 
 #[derive(Clone, Debug)]
-enum Start {
+enum ClockSource {
     System(Instant),
     #[cfg(simulated)]
     Simulated {
@@ -31,7 +31,7 @@ impl Clock {
     /// Returns the system clock, which shows exact virtual time in a simulation. Its monotonic time starts at zero.
     pub fn system() -> Clock {
         Clock {
-            start: Start::System(Instant::now()),
+            start: ClockSource::System(Instant::now()),
         }
     }
 
@@ -41,16 +41,16 @@ impl Clock {
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();
         Clock {
-            start: Start::Simulated { clock, start },
+            start: ClockSource::Simulated { clock, start },
         }
     }
 
     /// Returns the monotonic time since the member started.
     pub fn mono(&self) -> Duration {
         match &self.start {
-            Start::System(start) => start.elapsed(),
+            ClockSource::System(start) => start.elapsed(),
             #[cfg(simulated)]
-            Start::Simulated { clock, start } => clock.elapsed().saturating_sub(*start),
+            ClockSource::Simulated { clock, start } => clock.elapsed().saturating_sub(*start),
         }
     }
 
@@ -73,9 +73,9 @@ impl Clock {
     /// (tokens, certificates), never to measure durations.
     pub fn wall(&self) -> SystemTime {
         match &self.start {
-            Start::System(_) => SystemTime::now(),
+            ClockSource::System(_) => SystemTime::now(),
             #[cfg(simulated)]
-            Start::Simulated { clock, .. } => clock.wall(),
+            ClockSource::Simulated { clock, .. } => clock.wall(),
         }
     }
 }

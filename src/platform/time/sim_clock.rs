@@ -8,18 +8,18 @@ const PPM: i128 = 1_000_000;
 /// Handle through which the simulation controls a member's clock. The clock starts out exact and survives restarts of
 /// the member. Clones refer to the same clock.
 #[derive(Clone, Debug, Default)]
-pub struct SimClock(Arc<Mutex<State>>);
+pub struct SimClock(Arc<Mutex<SimClockState>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct SimClockState {
     /// The point at which the drift last changed. It is set on first use, which must happen inside the simulation.
-    anchor: Option<Anchor>,
+    anchor: Option<DriftAnchor>,
     offset_ms: i64,
     drift_ppm: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Anchor {
+struct DriftAnchor {
     /// True (virtual) time at the anchor.
     exact: Instant,
     /// This clock's elapsed time at the anchor.
@@ -47,7 +47,7 @@ impl SimClock {
         if let Some(anchor) = state.anchor {
             let now = Instant::now();
             let elapsed = elapsed_at(anchor, state.drift_ppm, now);
-            state.anchor = Some(Anchor {
+            state.anchor = Some(DriftAnchor {
                 exact: now,
                 elapsed,
                 ..anchor
@@ -71,7 +71,7 @@ impl SimClock {
     pub(super) fn elapsed(&self) -> Duration {
         let mut state = self.state();
         let now = Instant::now();
-        let anchor = *state.anchor.get_or_insert_with(|| Anchor {
+        let anchor = *state.anchor.get_or_insert_with(|| DriftAnchor {
             exact: now,
             elapsed: Duration::ZERO,
             began: SystemTime::now(),
@@ -97,12 +97,12 @@ impl SimClock {
         shifted.unwrap_or(SystemTime::UNIX_EPOCH)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimClockState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn elapsed_at(anchor: Anchor, drift_ppm: i64, now: Instant) -> Duration {
+fn elapsed_at(anchor: DriftAnchor, drift_ppm: i64, now: Instant) -> Duration {
     let exact = now.saturating_duration_since(anchor.exact);
     let nanos = i128::try_from(exact.as_nanos()).unwrap_or(i128::MAX / (2 * PPM));
     let local = nanos.saturating_mul(PPM + i128::from(drift_ppm)) / PPM;

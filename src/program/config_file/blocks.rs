@@ -1,15 +1,15 @@
 //! Nested blocks of the configuration file, and the flags that their keys map to.
 
 /// A top-level key of the configuration file that contains nested keys, such as `peer-transport-security`.
-pub(super) struct Block {
+pub(super) struct ConfigBlock {
     key: &'static str,
     /// Pairs of a nested key and the flag that it sets.
     flags: &'static [(&'static str, &'static str)],
 }
 
 /// All nested blocks. If two blocks have the same flag, error messages name the first.
-const BLOCKS: [Block; 4] = [
-    Block {
+const BLOCKS: [ConfigBlock; 4] = [
+    ConfigBlock {
         key: "peer-transport-security",
         flags: &[
             ("cert-file", "peer-cert-file"),
@@ -29,7 +29,7 @@ const BLOCKS: [Block; 4] = [
             ),
         ],
     },
-    Block {
+    ConfigBlock {
         key: "client-transport-security",
         flags: &[
             ("cert-file", "cert-file"),
@@ -50,14 +50,14 @@ const BLOCKS: [Block; 4] = [
             ),
         ],
     },
-    Block {
+    ConfigBlock {
         key: "socket-options",
         flags: &[
             ("reuse-port", "socket-reuse-port"),
             ("reuse-address", "socket-reuse-address"),
         ],
     },
-    Block {
+    ConfigBlock {
         key: "discovery-config",
         flags: &[
             ("endpoints", "discovery-endpoints"),
@@ -67,23 +67,23 @@ const BLOCKS: [Block; 4] = [
 ];
 
 /// Returns the block with the top-level key `key`.
-pub(super) fn find(key: &str) -> Option<&'static Block> {
+pub(super) fn find(key: &str) -> Option<&'static ConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
 /// Returns the key of the block in which the flag `name` must be nested. etcd does not read such a flag at the top
 /// level.
-pub(super) fn home(name: &str) -> Option<&'static str> {
-    let has_it = |block: &&Block| block.flags.iter().any(|(_, flag)| *flag == name);
-    BLOCKS.iter().find(has_it).map(|block| block.key)
+pub(super) fn containing_block(name: &str) -> Option<&'static str> {
+    let contains_flag = |block: &&ConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
+    BLOCKS.iter().find(contains_flag).map(|block| block.key)
 }
 
-impl Block {
+impl ConfigBlock {
     /// Returns the flag that `key` sets in this block. The flag's own name is also accepted as a key, because some
     /// guides use it.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {
-        let is_meant = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
-        let known = self.flags.iter().find(is_meant);
+        let is_match = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
+        let known = self.flags.iter().find(is_match);
         known.map(|(_, flag)| *flag)
     }
 }

@@ -6,74 +6,75 @@ mod tests;
 mod text;
 mod yaml;
 
-use crate::args::given::{Given, Source};
-use crate::args::table::{self, Flag, Value};
+use crate::args::input::{FlagInput, FlagSource};
+use crate::args::table::{self, Flag, FlagType};
 use std::path::Path;
-use yaml::{Content, Entry, Place};
+use yaml::{YamlEntry, YamlLocation, YamlValue};
 
 /// Reads the flag values from the configuration file at `path`.
 ///
 /// # Errors
 /// Returns a message that describes the problem, with line and column if they are known.
-pub(crate) fn read(path: &Path) -> Result<Vec<Given>, String> {
+pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
     let text = text::read(path)?;
-    let file = File(path.display().to_string().escape_debug().to_string());
-    let entries = yaml::entries(&text).map_err(|(place, reason)| file.error(place, &reason))?;
+    let file = ConfigFilePath(path.display().to_string().escape_debug().to_string());
+    let entries =
+        yaml::entries(&text).map_err(|(location, reason)| file.error(location, &reason))?;
     let mut given = Vec::new();
     for entry in &entries {
-        match (&entry.content, blocks::find(&entry.key)) {
-            (Content::Nothing, Some(_)) => {}
-            (Content::Entries(inner), Some(block)) => {
+        match (&entry.value, blocks::find(&entry.key)) {
+            (YamlValue::Null, Some(_)) => {}
+            (YamlValue::Mapping(inner), Some(block)) => {
                 for entry in inner {
-                    given.extend(file.given(entry, block.flag(&entry.key))?);
+                    given.extend(file.flag_input(entry, block.flag(&entry.key))?);
                 }
             }
             (_, Some(_)) => {
                 let reason = format!("keys must stand below '{}'", entry.key);
-                return Err(file.error(entry.place, &reason));
+                return Err(file.error(entry.location, &reason));
             }
-            (_, None) => given.extend(file.given(entry, file.flag(entry)?)?),
+            (_, None) => given.extend(file.flag_input(entry, file.top_level_flag(entry)?)?),
         }
     }
-    given.extend(advertised(&given));
+    given.extend(default_advertise_urls(&given));
     Ok(given)
 }
 
 /// Returns the default for `advertise-client-urls` if the file sets only `listen-client-urls`. etcd requires both flags
 /// together only on the command line.
-fn advertised(given: &[Given]) -> Option<Given> {
+fn default_advertise_urls(given: &[FlagInput]) -> Option<FlagInput> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
-    let (listened, name) = (find("listen-client-urls")?, "advertise-client-urls");
+    let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
     if find(name).is_some() {
         return None;
     }
-    Some(Given {
+    Some(FlagInput {
         flag: table::find(name)?,
         name: name.to_owned(),
         value: "http://localhost:2379".into(),
-        source: listened.source.clone(),
+        source: listen_urls.source.clone(),
     })
 }
 
 /// Path of the configuration file, escaped for use in error messages.
-struct File(String);
+struct ConfigFilePath(String);
 
-impl File {
-    fn error(&self, place: Place, reason: &str) -> String {
-        format!("{reason} ({})", self.source(place))
+impl ConfigFilePath {
+    fn error(&self, location: YamlLocation, reason: &str) -> String {
+        format!("{reason} ({})", self.source(location))
     }
 
-    fn source(&self, Place { line, column }: Place) -> Source {
+    fn source(&self, YamlLocation { line, column }: YamlLocation) -> FlagSource {
         let path = self.0.clone();
-        Source::File { path, line, column }
+        FlagSource::File { path, line, column }
     }
 
     /// Returns the flag name for a top-level key, or `None` if that flag is not allowed in a file. Fails for a key that
     /// belongs in a block.
-    fn flag<'e>(&self, entry: &'e Entry) -> Result<Option<&'e str>, String> {
-        if let Some(block) = blocks::home(&entry.key) {
+    fn top_level_flag<'e>(&self, entry: &'e YamlEntry) -> Result<Option<&'e str>, String> {
+        if let Some(block) = blocks::containing_block(&entry.key) {
             let reason = format!("'{}' belongs below '{block}'", entry.key);
-            return Err(self.error(entry.place, &reason));
+            return Err(self.error(entry.location, &reason));
         }
         Ok(match entry.key.as_str() {
             "config-file" | "version" => None,
@@ -86,37 +87,41 @@ impl File {
     }
 
     /// Converts `entry` to a value for the flag `name`. Returns `None` if the entry has no value.
-    fn given(&self, entry: &Entry, name: Option<&str>) -> Result<Option<Given>, String> {
+    fn flag_input(
+        &self,
+        entry: &YamlEntry,
+        name: Option<&str>,
+    ) -> Result<Option<FlagInput>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
-            return Err(self.error(entry.place, &format!("unknown key '{key}'")));
+            return Err(self.error(entry.location, &format!("unknown key '{key}'")));
         };
-        let value = match &entry.content {
-            Content::Nothing => return Ok(None),
-            Content::Text(text) => spelled(flag, text),
-            Content::Texts(texts) if matches!(flag.value, Value::List | Value::Urls) => {
+        let value = match &entry.value {
+            YamlValue::Null => return Ok(None),
+            YamlValue::Scalar(text) => to_flag_syntax(flag, text),
+            YamlValue::List(texts) if matches!(flag.value, FlagType::List | FlagType::Urls) => {
                 texts.join(",")
             }
-            Content::Texts(_) | Content::Entries(_) => {
-                return Err(self.error(entry.content_place, &format!("'{key}' takes one value")));
+            YamlValue::List(_) | YamlValue::Mapping(_) => {
+                return Err(self.error(entry.value_location, &format!("'{key}' takes one value")));
             }
         };
-        Ok(Some(Given {
+        Ok(Some(FlagInput {
             flag,
             name: name.to_owned(),
             value: value.into(),
-            source: self.source(entry.content_place),
+            source: self.source(entry.value_location),
         }))
     }
 }
 
 /// Converts a YAML value to the form that the flag has on the command line.
-fn spelled(flag: &Flag, text: &str) -> String {
+fn to_flag_syntax(flag: &Flag, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
-        (Value::Switch, "yes" | "on") => "true".to_owned(),
-        (Value::Switch, "no" | "off") => "false".to_owned(),
+        (FlagType::Bool, "yes" | "on") => "true".to_owned(),
+        (FlagType::Bool, "no" | "off") => "false".to_owned(),
         // As in Go, a duration without a unit is in nanoseconds.
-        (Value::Time, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
+        (FlagType::Duration, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
             format!("{number}ns")
         }
         _ => text.to_owned(),

@@ -4,18 +4,18 @@ use super::*;
 use tempfile::NamedTempFile;
 
 /// Reads `bytes` as a configuration file. Returns the flag names and values, or the error with the file's path replaced
-/// by `FILE`.
+/// by `SAMPLE_CONFIG`.
 fn read_bytes(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
     let name = file.path().display().to_string();
     let given = read(file.path()).map_err(|error| error.replace(&name, "FILE"))?;
-    let pair = |given: Given| (given.name, given.value.into_string().unwrap());
+    let pair = |given: FlagInput| (given.name, given.value.into_string().unwrap());
     Ok(given.into_iter().map(pair).collect())
 }
 
 #[track_caller]
-fn says(text: &str, expected: &[(&str, &str)]) {
+fn assert_parses_to(text: &str, expected: &[(&str, &str)]) {
     let found = read_bytes(text.as_bytes()).unwrap_or_else(|error| panic!("{text:?}: {error}"));
     let found: Vec<(&str, &str)> = found
         .iter()
@@ -25,7 +25,7 @@ fn says(text: &str, expected: &[(&str, &str)]) {
 }
 
 #[test]
-fn keys_are_flags() {
+fn yaml_keys_and_values_map_to_flags() {
     for empty in [
         "",
         "\n",
@@ -36,34 +36,34 @@ fn keys_are_flags() {
         "name:\nwal-dir: ~\n",
         "client-transport-security:\n",
     ] {
-        says(empty, &[]);
+        assert_parses_to(empty, &[]);
     }
-    says(
+    assert_parses_to(
         "name: m1\ndata-dir: \"/a b\"\n",
         &[("name", "m1"), ("data-dir", "/a b")],
     );
-    says(
+    assert_parses_to(
         "{\"name\": \"m1\", \"max-wals\": 5}",
         &[("name", "m1"), ("max-wals", "5")],
     );
-    says("name:\t'it''s'   # a comment\n", &[("name", "it's")]);
-    says(
+    assert_parses_to("name:\t'it''s'   # a comment\n", &[("name", "it's")]);
+    assert_parses_to(
         "log-outputs: [stderr, a.log]\n",
         &[("log-outputs", "stderr,a.log")],
     );
-    says(
+    assert_parses_to(
         "listen-peer-urls:\n- http://a:1\n- http://b:2\n",
         &[("listen-peer-urls", "http://a:1,http://b:2")],
     );
-    says(
+    assert_parses_to(
         "initial-cluster: >\n  a=http://a:1,\n  b=http://b:2\n",
         &[("initial-cluster", "a=http://a:1, b=http://b:2\n")],
     );
-    says(
+    assert_parses_to(
         "snapshot-count: \"7\"\nelection-timeout: 2_000\n",
         &[("snapshot-count", "7"), ("election-timeout", "2_000")],
     );
-    says(
+    assert_parses_to(
         "pre-vote: yes\nenable-pprof: Off\nproxy: off\n",
         &[
             ("pre-vote", "true"),
@@ -72,7 +72,7 @@ fn keys_are_flags() {
         ],
     );
     // etcd expects a number of nanoseconds, but users also write durations with units.
-    says(
+    assert_parses_to(
         "corrupt-check-time: 5000000000\ngrpc-keepalive-timeout: 1m\n",
         &[
             ("corrupt-check-time", "5000000000ns"),
@@ -82,8 +82,8 @@ fn keys_are_flags() {
 }
 
 #[test]
-fn certificates_have_blocks_of_their_own() {
-    says(
+fn nested_blocks_map_to_tls_and_socket_flags() {
+    assert_parses_to(
         "client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n  allowed-hostname: [h]\n\
          peer-transport-security: {cert-file: b, client-cert-auth: true, allowed-cn: [c, d]}\n\
          socket-options:\n  reuse-port: true\n",
@@ -97,27 +97,30 @@ fn certificates_have_blocks_of_their_own() {
             ("socket-reuse-port", "true"),
         ],
     );
-    says(
+    assert_parses_to(
         "peer-transport-security:\n  peer-client-cert-auth: true\n  peer-cert-file: a\n",
         &[("peer-client-cert-auth", "true"), ("peer-cert-file", "a")],
     );
 }
 
 #[test]
-fn who_names_a_place_to_listen_at_need_not_say_where_clients_connect() {
-    let listened = ("listen-client-urls", "http://0.0.0.0:1");
-    says(
+fn advertise_client_urls_is_optional_in_config_file() {
+    let listen_urls = ("listen-client-urls", "http://0.0.0.0:1");
+    assert_parses_to(
         "listen-client-urls: http://0.0.0.0:1\n",
-        &[listened, ("advertise-client-urls", "http://localhost:2379")],
+        &[
+            listen_urls,
+            ("advertise-client-urls", "http://localhost:2379"),
+        ],
     );
-    says(
+    assert_parses_to(
         "advertise-client-urls: http://a:1\nlisten-client-urls: http://0.0.0.0:1\n",
-        &[("advertise-client-urls", "http://a:1"), listened],
+        &[("advertise-client-urls", "http://a:1"), listen_urls],
     );
 }
 
 #[test]
-fn any_editor_may_have_stored_it() {
+fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
     let expected = vec![
         ("name".to_owned(), "mü".to_owned()),
         ("max-wals".to_owned(), "5".to_owned()),
@@ -136,14 +139,14 @@ fn any_editor_may_have_stored_it() {
     ] {
         assert_eq!(read_bytes(bytes).as_ref(), Ok(&expected), "{bytes:?}");
     }
-    let place = "cannot read the configuration file FILE";
+    let prefix = "cannot read the configuration file FILE";
     for (bytes, reason) in [
         (&b"name: m\xFC\n"[..], "it is no text in UTF-8 or UTF-16"),
         (b"\xFF\xFEn", "it looks like UTF-16, and is not"),
         (b"\xFF\xFE\x00\xD8", "it looks like UTF-16, and is not"),
         (&vec![b' '; (1 << 20) + 1], "it has more than 1048576 bytes"),
     ] {
-        assert_eq!(read_bytes(bytes), Err(format!("{place}: {reason}")));
+        assert_eq!(read_bytes(bytes), Err(format!("{prefix}: {reason}")));
     }
     let missing = read(Path::new("/nowhere/etcd\u{1b}.yml")).unwrap_err();
     assert!(
@@ -155,7 +158,7 @@ fn any_editor_may_have_stored_it() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_place() {
+fn config_file_errors_name_line_and_column() {
     for (text, expected) in [
         (
             "name: a\nnmae: b\n",

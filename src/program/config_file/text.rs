@@ -12,7 +12,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// # Errors
 /// Returns a message that names the file if it is unreadable, too large or not valid text.
 pub(super) fn read(path: &Path) -> Result<String, String> {
-    let named = |reason: String| {
+    let with_path = |reason: String| {
         let path = path.display().to_string();
         format!(
             "cannot read the configuration file {}: {reason}",
@@ -21,11 +21,11 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     };
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| named(error.to_string()))?;
+    read.map_err(|error| with_path(error.to_string()))?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(named(format!("it has more than {BYTES_MAX} bytes")));
+        return Err(with_path(format!("it has more than {BYTES_MAX} bytes")));
     }
-    decode(&bytes).map_err(|reason| named(reason.to_owned()))
+    decode(&bytes).map_err(|reason| with_path(reason.to_owned()))
 }
 
 /// Detects the encoding as the YAML specification describes: by a byte order mark, or by the zero byte in the first

@@ -3,9 +3,9 @@
 mod json;
 mod outputs;
 
-use crate::args::log::{Log, LogFormat, LogLevel, SERVER};
-use json::Json;
-use outputs::Outputs;
+use crate::args::log::{LogFormat, LogLevel, LogSettings, SERVER_TARGET};
+use json::JsonLogFormat;
+use outputs::LogSinks;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -16,7 +16,7 @@ use tracing_subscriber::{Layer as _, fmt};
 ///
 /// # Errors
 /// Returns a message that names the log file that cannot be opened.
-pub(super) fn start(log: &Log) -> Result<(), String> {
+pub(super) fn start(log: &LogSettings) -> Result<(), String> {
     let level = filter(log.level);
     let own = log
         .targets
@@ -24,14 +24,14 @@ pub(super) fn start(log: &Log) -> Result<(), String> {
         .map(|(target, level)| (*target, filter(*level)));
     let targets = Targets::new()
         .with_default(level.min(LevelFilter::WARN))
-        .with_target(SERVER, level)
+        .with_target(SERVER_TARGET, level)
         .with_targets(own);
     let lines = fmt::layer()
-        .with_writer(Outputs::open(&log.outputs)?)
+        .with_writer(LogSinks::open(&log.outputs)?)
         .with_ansi(false);
     let lines = match log.format {
         LogFormat::Console => lines.boxed(),
-        LogFormat::Json => lines.event_format(Json).boxed(),
+        LogFormat::Json => lines.event_format(JsonLogFormat).boxed(),
     };
     tracing_subscriber::registry()
         .with(lines)

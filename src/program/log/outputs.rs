@@ -7,53 +7,54 @@ use std::sync::Arc;
 use tracing_subscriber::fmt::MakeWriter;
 
 /// The open outputs to which every log line is written.
-pub(super) struct Outputs(Arc<[Output]>);
+pub(super) struct LogSinks(Arc<[LogSink]>);
 
-enum Output {
+enum LogSink {
     Stderr,
     Stdout,
     File(File),
 }
 
-impl Outputs {
+impl LogSinks {
     /// Opens the log files among `outputs` for appending.
     ///
     /// # Errors
     /// Returns a message that names the file that cannot be opened, and the reason.
-    pub(super) fn open(outputs: &[LogOutput]) -> Result<Outputs, String> {
+    pub(super) fn open(outputs: &[LogOutput]) -> Result<LogSinks, String> {
         let open = |output: &LogOutput| match output {
-            LogOutput::Stderr => Ok(Output::Stderr),
-            LogOutput::Stdout => Ok(Output::Stdout),
+            LogOutput::Stderr => Ok(LogSink::Stderr),
+            LogOutput::Stdout => Ok(LogSink::Stdout),
             LogOutput::File(path) => {
                 let file = File::options().create(true).append(true).open(path);
-                let named = |error| format!("cannot write the log to {}: {error}", path.display());
-                file.map(Output::File).map_err(named)
+                let with_path =
+                    |error| format!("cannot write the log to {}: {error}", path.display());
+                file.map(LogSink::File).map_err(with_path)
             }
         };
-        let outputs: Result<Vec<Output>, String> = outputs.iter().map(open).collect();
-        outputs.map(|outputs| Outputs(outputs.into()))
+        let outputs: Result<Vec<LogSink>, String> = outputs.iter().map(open).collect();
+        outputs.map(|outputs| LogSinks(outputs.into()))
     }
 }
 
-impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = Line<'a>;
+impl<'a> MakeWriter<'a> for LogSinks {
+    type Writer = FanOutWriter<'a>;
 
-    fn make_writer(&'a self) -> Line<'a> {
-        Line(&self.0)
+    fn make_writer(&'a self) -> FanOutWriter<'a> {
+        FanOutWriter(&self.0)
     }
 }
 
 /// Writer that sends a log line to every output. Write errors, such as a full disk, are ignored, so that they affect
 /// neither the other outputs nor the member.
-pub(super) struct Line<'a>(&'a [Output]);
+pub(super) struct FanOutWriter<'a>(&'a [LogSink]);
 
-impl Write for Line<'_> {
+impl Write for FanOutWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         for output in self.0 {
             let _ = match output {
-                Output::Stderr => io::stderr().write_all(bytes),
-                Output::Stdout => io::stdout().write_all(bytes),
-                Output::File(file) => (&mut &*file).write_all(bytes),
+                LogSink::Stderr => io::stderr().write_all(bytes),
+                LogSink::Stdout => io::stdout().write_all(bytes),
+                LogSink::File(file) => (&mut &*file).write_all(bytes),
             };
         }
         Ok(bytes.len())

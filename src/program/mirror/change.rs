@@ -11,53 +11,53 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// A put or delete of one key, to be applied to the destination.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Change {
+pub(super) enum KeyChange {
     Put(mvccpb::KeyValue),
     Delete(Bytes),
 }
 
-impl Change {
+impl KeyChange {
     pub(super) fn key(&self) -> &Bytes {
         match self {
-            Change::Put(kv) => &kv.key,
-            Change::Delete(key) => key,
+            KeyChange::Put(kv) => &kv.key,
+            KeyChange::Delete(key) => key,
         }
     }
 
     /// Returns the new key-value pair of a put, or `None` for a delete.
     pub(super) fn written(&self) -> Option<&mvccpb::KeyValue> {
         match self {
-            Change::Put(kv) => Some(kv),
-            Change::Delete(_) => None,
+            KeyChange::Put(kv) => Some(kv),
+            KeyChange::Delete(_) => None,
         }
     }
 
     /// Returns the lease that the key is attached to, or 0 if there is none.
     pub(super) fn lease(&self) -> i64 {
         match self {
-            Change::Put(kv) => kv.lease,
-            Change::Delete(_) => 0,
+            KeyChange::Put(kv) => kv.lease,
+            KeyChange::Delete(_) => 0,
         }
     }
 
     fn bytes(&self) -> usize {
         let value = match self {
-            Change::Put(kv) => kv.value.len(),
-            Change::Delete(_) => 0,
+            KeyChange::Put(kv) => kv.value.len(),
+            KeyChange::Delete(_) => 0,
         };
         self.key().len() + value
     }
 
     /// Converts the change to an operation of a transaction.
-    pub(super) fn operation(self) -> pb::RequestOp {
+    pub(super) fn into_request_op(self) -> pb::RequestOp {
         let request = match self {
-            Change::Put(kv) => Request::RequestPut(pb::PutRequest {
+            KeyChange::Put(kv) => Request::RequestPut(pb::PutRequest {
                 key: kv.key,
                 value: kv.value,
                 lease: kv.lease,
                 ..Default::default()
             }),
-            Change::Delete(key) => Request::RequestDeleteRange(pb::DeleteRangeRequest {
+            KeyChange::Delete(key) => Request::RequestDeleteRange(pb::DeleteRangeRequest {
                 key,
                 ..Default::default()
             }),
@@ -69,17 +69,17 @@ impl Change {
 }
 
 /// The changes for the next transaction. A transaction may change each key only once.
-pub(super) struct Batch {
-    changes: Vec<Change>,
+pub(super) struct ChangeBatch {
+    changes: Vec<KeyChange>,
     keys: BTreeSet<Bytes>,
     bytes: usize,
     changes_max: usize,
 }
 
-impl Batch {
+impl ChangeBatch {
     /// Creates an empty batch. One of the `max_txn_ops` operations is reserved for updating the position key.
-    pub(super) fn new(max_txn_ops: usize) -> Batch {
-        Batch {
+    pub(super) fn new(max_txn_ops: usize) -> ChangeBatch {
+        ChangeBatch {
             changes: Vec::new(),
             keys: BTreeSet::new(),
             bytes: 0,
@@ -89,20 +89,20 @@ impl Batch {
 
     /// Whether all of `changes` fit into the batch. A single change always fits into an empty batch, because the source
     /// accepted it and the destination may too.
-    pub(super) fn has_room(&self, changes: &[Change]) -> bool {
-        let bytes: usize = changes.iter().map(Change::bytes).sum();
-        let many = self.changes.len() + changes.len();
-        let fit = many <= self.changes_max && self.bytes + bytes <= BYTES_MAX;
+    pub(super) fn has_room(&self, changes: &[KeyChange]) -> bool {
+        let bytes: usize = changes.iter().map(KeyChange::bytes).sum();
+        let count = self.changes.len() + changes.len();
+        let fit = count <= self.changes_max && self.bytes + bytes <= BYTES_MAX;
         let new = changes
             .iter()
             .all(|change| !self.keys.contains(change.key()));
-        many == 1 || (fit && new)
+        count == 1 || (fit && new)
     }
 
-    pub(super) fn add(&mut self, changes: Vec<Change>) {
+    pub(super) fn add(&mut self, changes: Vec<KeyChange>) {
         self.keys
             .extend(changes.iter().map(|change| change.key().clone()));
-        self.bytes += changes.iter().map(Change::bytes).sum::<usize>();
+        self.bytes += changes.iter().map(KeyChange::bytes).sum::<usize>();
         self.changes.extend(changes);
     }
 
@@ -111,7 +111,7 @@ impl Batch {
     }
 
     /// Removes and returns all changes of the batch.
-    pub(super) fn take(&mut self) -> Vec<Change> {
+    pub(super) fn take(&mut self) -> Vec<KeyChange> {
         self.keys.clear();
         self.bytes = 0;
         std::mem::take(&mut self.changes)
@@ -122,12 +122,12 @@ impl Batch {
 mod tests {
     use super::*;
 
-    fn delete(key: &'static str) -> Change {
-        Change::Delete(key.into())
+    fn delete(key: &'static str) -> KeyChange {
+        KeyChange::Delete(key.into())
     }
 
-    fn put(value: usize) -> Change {
-        Change::Put(mvccpb::KeyValue {
+    fn put(value: usize) -> KeyChange {
+        KeyChange::Put(mvccpb::KeyValue {
             key: "large".into(),
             value: vec![0; value].into(),
             ..Default::default()
@@ -135,8 +135,8 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_small_and_changes_a_key_once() {
-        let mut batch = Batch::new(3);
+    fn batch_limits_count_and_size_and_rejects_duplicate_keys() {
+        let mut batch = ChangeBatch::new(3);
         assert!(batch.has_room(&[put(2 * BYTES_MAX)]), "alone it has to do");
         batch.add(vec![delete("a")]);
         assert!(batch.has_room(&[delete("b")]));

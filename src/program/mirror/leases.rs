@@ -2,59 +2,59 @@
 //! lease for as long as the key is attached to it in the source. After a switch-over, clients renew their own leases,
 //! and the remaining leases expire as they would have in the source.
 
-use super::change::Change;
-use super::remote::Remote;
-use super::trouble::Trouble;
+use super::change::KeyChange;
+use super::error::MirrorError;
+use super::remote::ClusterClient;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// TTL in seconds for a lease that ended in the source before its key was copied. The deletion of that key will follow.
-const ENDED_TTL: i64 = 60;
+const FALLBACK_TTL: i64 = 60;
 
 /// Number of times that a lease is renewed within its TTL.
-const RENEWALS: u32 = 3;
+const RENEWALS_PER_TTL: u32 = 3;
 
 /// The leases that the mirror keeps alive in the destination, and the keys attached to them.
 #[derive(Default)]
-pub(super) struct Leases {
+pub(super) struct MirroredLeases {
     /// Lease id of each key that has a lease.
     keys: BTreeMap<Bytes, i64>,
-    kept: BTreeMap<i64, Lease>,
+    by_id: BTreeMap<i64, MirroredLease>,
     /// Whether all keys that have a lease are known.
     pub(super) complete: bool,
 }
 
 #[derive(Default)]
-struct Lease {
+struct MirroredLease {
     keys: BTreeSet<Bytes>,
     /// Time of the next renewal, or `None` if the lease is not known to exist in the destination.
     due: Option<Instant>,
 }
 
-fn due(ttl: i64) -> Option<Instant> {
+fn next_renewal(ttl: i64) -> Option<Instant> {
     let ttl = Duration::from_secs(ttl.unsigned_abs());
-    Some(Instant::now() + ttl / RENEWALS)
+    Some(Instant::now() + ttl / RENEWALS_PER_TTL)
 }
 
-impl Leases {
+impl MirroredLeases {
     /// Records that `key` is attached to lease `id`, or to no lease if `id` is 0.
-    pub(super) fn hangs(&mut self, key: &Bytes, id: i64) {
+    pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
         let before = match id {
             0 => self.keys.remove(key),
             _ => self.keys.insert(key.clone(), id),
         };
         if let Some(before) = before.filter(|before| *before != id)
-            && let Some(lease) = self.kept.get_mut(&before)
+            && let Some(lease) = self.by_id.get_mut(&before)
         {
             lease.keys.remove(key);
             if lease.keys.is_empty() {
-                self.kept.remove(&before);
+                self.by_id.remove(&before);
             }
         }
         if id != 0 {
-            let lease = self.kept.entry(id).or_default();
+            let lease = self.by_id.entry(id).or_default();
             lease.keys.insert(key.clone());
         }
     }
@@ -62,43 +62,51 @@ impl Leases {
     /// Grants, in the destination, the leases that `changes` refer to.
     pub(super) async fn grant(
         &mut self,
-        from: &Remote,
-        to: &Remote,
-        changes: &[Change],
-    ) -> Result<(), Trouble> {
-        let ids: BTreeSet<i64> = changes.iter().map(Change::lease).collect();
+        from: &ClusterClient,
+        to: &ClusterClient,
+        changes: &[KeyChange],
+    ) -> Result<(), MirrorError> {
+        let ids: BTreeSet<i64> = changes.iter().map(KeyChange::lease).collect();
         for id in ids.into_iter().filter(|id| *id != 0) {
-            if self.kept.get(&id).is_some_and(|lease| lease.due.is_some()) {
+            if self.by_id.get(&id).is_some_and(|lease| lease.due.is_some()) {
                 continue;
             }
-            let ttl = from.granted(id).await?.unwrap_or(ENDED_TTL);
+            let ttl = from.granted_ttl(id).await?.unwrap_or(FALLBACK_TTL);
             let new = to.grant(id, ttl).await?;
             // The remaining TTL of an existing lease is unknown, so it is renewed immediately.
-            let due = if new { due(ttl) } else { Some(Instant::now()) };
-            self.kept.entry(id).or_default().due = due;
+            let due = if new {
+                next_renewal(ttl)
+            } else {
+                Some(Instant::now())
+            };
+            self.by_id.entry(id).or_default().due = due;
         }
         Ok(())
     }
 
     /// Renews the leases that are due, or all leases if `all` is set. Returns the keys of leases that have expired in
     /// the destination, and marks those leases as missing.
-    pub(super) async fn renew(&mut self, to: &Remote, all: bool) -> Result<Vec<Bytes>, Trouble> {
+    pub(super) async fn renew(
+        &mut self,
+        to: &ClusterClient,
+        all: bool,
+    ) -> Result<Vec<Bytes>, MirrorError> {
         // Drop leases that were granted for a change that was never applied.
-        self.kept.retain(|_, lease| !lease.keys.is_empty());
+        self.by_id.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
-        let is_due = |lease: &Lease| all || lease.due.is_none_or(|due| due <= now);
-        let ids = self.kept.iter().filter(|(_, lease)| is_due(lease));
+        let is_due = |lease: &MirroredLease| all || lease.due.is_none_or(|due| due <= now);
+        let ids = self.by_id.iter().filter(|(_, lease)| is_due(lease));
         let ids: Vec<i64> = ids.map(|(id, _)| *id).collect();
         if ids.is_empty() {
             return Ok(Vec::new());
         }
         let mut ended = Vec::new();
         for (id, ttl) in to.renew(ids).await? {
-            let Some(lease) = self.kept.get_mut(&id) else {
+            let Some(lease) = self.by_id.get_mut(&id) else {
                 continue;
             };
             if ttl > 0 {
-                lease.due = due(ttl);
+                lease.due = next_renewal(ttl);
             } else {
                 lease.due = None;
                 ended.extend(lease.keys.iter().cloned());
@@ -113,17 +121,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_kept_for_as_long_as_a_key_hangs_on_it() {
-        let mut leases = Leases::default();
+    fn lease_is_tracked_while_a_key_is_attached() {
+        let mut leases = MirroredLeases::default();
         let (a, b) = (Bytes::from("a"), Bytes::from("b"));
-        leases.hangs(&a, 7);
-        leases.hangs(&b, 7);
-        leases.hangs(&a, 8);
-        assert_eq!(leases.kept.keys().collect::<Vec<_>>(), [&7, &8]);
-        leases.hangs(&b, 0);
-        leases.hangs(&b, 0);
-        assert_eq!(leases.kept.keys().collect::<Vec<_>>(), [&8]);
-        leases.hangs(&a, 8);
-        assert_eq!(leases.kept[&8].keys, BTreeSet::from([a]));
+        leases.attach(&a, 7);
+        leases.attach(&b, 7);
+        leases.attach(&a, 8);
+        assert_eq!(leases.by_id.keys().collect::<Vec<_>>(), [&7, &8]);
+        leases.attach(&b, 0);
+        leases.attach(&b, 0);
+        assert_eq!(leases.by_id.keys().collect::<Vec<_>>(), [&8]);
+        leases.attach(&a, 8);
+        assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
     }
 }

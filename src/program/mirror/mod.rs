@@ -5,6 +5,8 @@
 //! may run in another process.
 
 mod change;
+mod destination;
+mod error;
 mod follow;
 mod leases;
 mod pages;
@@ -12,35 +14,35 @@ mod position;
 mod progress;
 mod remote;
 mod session;
-mod target;
-mod trouble;
 
-use super::answer::say;
 use super::error::ProgramError;
+use super::output::print_line;
 use super::signals;
-use crate::args::commands::mirror::{Mirror, MirrorArgs};
-use crate::args::usage::wrong;
-use leases::Leases;
-use progress::Progress;
-use remote::Remote;
-use session::Session;
+use crate::args::commands::mirror::{MirrorArgs, MirrorSettings};
+use crate::args::usage::usage_error;
+use destination::MirrorDestination;
+use error::MirrorError;
+use leases::MirroredLeases;
+use progress::ProgressReporter;
+use remote::ClusterClient;
+use session::MirrorSession;
 use std::time::Duration;
-use target::Target;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use trouble::Trouble;
 
 /// Initial backoff between attempts. It doubles after each attempt that makes no progress.
-const PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Maximum number of times that the backoff doubles.
-const DOUBLINGS_MAX: u32 = 6;
+const BACKOFF_DOUBLINGS_MAX: u32 = 6;
 
 /// Runs the mirror until it receives a stop signal or hits a permanent error.
 pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
-    let settings = args.settings().unwrap_or_else(|error| wrong(error).exit());
-    let remote = |reached, has_stream| {
-        Remote::new(reached, has_stream).unwrap_or_else(|error| wrong(error).exit())
+    let settings = args
+        .settings()
+        .unwrap_or_else(|error| usage_error(error).exit());
+    let remote = |connection, has_stream| {
+        ClusterClient::new(connection, has_stream).unwrap_or_else(|error| usage_error(error).exit())
     };
     let clusters = [remote(&settings.from, true), remote(&settings.to, false)];
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -50,58 +52,62 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     runtime.block_on(async {
         let (stop, mut stopped) = watch::channel(false);
         signals::listen(stop).map_err(ProgramError::Runtime)?;
-        let mut progress = Progress::new();
+        let mut progress = ProgressReporter::new();
         let copied = tokio::select! {
             biased;
             _ = stopped.changed() => Ok(()),
-            trouble = copy(&settings, clusters, &mut progress) => Err(trouble),
+            reason = run_with_retries(&settings, clusters, &mut progress) => Err(reason),
         };
-        progress.end();
+        progress.finish();
         copied.map_err(ProgramError::Mirror)?;
-        say(format_args!("stopped; {}", progress.line()))
+        print_line(format_args!("stopped; {}", progress.line()))
     })
 }
 
 /// Runs attempts with exponential backoff until one fails permanently, and returns that error's message.
-async fn copy(settings: &Mirror, clusters: [Remote; 2], progress: &mut Progress) -> String {
+async fn run_with_retries(
+    settings: &MirrorSettings,
+    clusters: [ClusterClient; 2],
+    progress: &mut ProgressReporter,
+) -> String {
     let [mut from, mut to] = clusters;
-    let mut leases = Leases::default();
+    let mut leases = MirroredLeases::default();
     let mut failures = 0;
     loop {
-        let ended = attempt(settings, [&mut from, &mut to], &mut leases, progress).await;
-        if progress.has_moved() {
+        let result = attempt(settings, [&mut from, &mut to], &mut leases, progress).await;
+        if progress.take_progressed() {
             failures = 0;
         }
-        match ended {
-            Err(Trouble::Lasting(reason)) => return reason,
+        match result {
+            Err(MirrorError::Permanent(reason)) => return reason,
             // The first failure is not reported, because the next attempt usually fixes an expired token or a leader
             // change.
-            Err(Trouble::Passing(reason)) if failures > 0 => progress.waits(reason),
+            Err(MirrorError::Transient(reason)) if failures > 0 => progress.report_retry(reason),
             _ => {}
         }
-        sleep(PAUSE * 2_u32.pow(failures.min(DOUBLINGS_MAX))).await;
+        sleep(INITIAL_BACKOFF * 2_u32.pow(failures.min(BACKOFF_DOUBLINGS_MAX))).await;
         failures += 1;
-        from.turn();
-        to.turn();
+        from.switch_member();
+        to.switch_member();
     }
 }
 
 async fn attempt(
-    settings: &Mirror,
-    [from, to]: [&mut Remote; 2],
-    leases: &mut Leases,
-    progress: &mut Progress,
-) -> Result<(), Trouble> {
-    from.open().await?;
-    to.open().await?;
+    settings: &MirrorSettings,
+    [from, to]: [&mut ClusterClient; 2],
+    leases: &mut MirroredLeases,
+    progress: &mut ProgressReporter,
+) -> Result<(), MirrorError> {
+    from.log_in().await?;
+    to.log_in().await?;
     let (from, to) = (&*from, &*to);
-    let (first, end) = position::range(&settings.prefix);
-    let mut session = Session {
+    let (first, end) = position::prefix_range(&settings.prefix);
+    let mut session = MirrorSession {
         from,
         to,
         settings,
         range: (first.into(), end.into()),
-        target: Target::open(to, &settings.position, &settings.prefix).await?,
+        target: MirrorDestination::open(to, &settings.position_key, &settings.prefix).await?,
         leases,
         progress,
     };

@@ -4,14 +4,14 @@
 //! no other writer has updated it since. Each change is therefore applied exactly once, despite broken connections and
 //! killed processes.
 
-use crate::args::commands::mirror::POSITION;
+use crate::args::commands::mirror::POSITION_KEY_PREFIX;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Replication progress of a mirror, as stored in the destination cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
+pub(super) struct MirrorPosition {
     /// Id of the source cluster.
     pub(super) cluster: u64,
     /// Source revision up to which all changes have been copied, unless `unfinished` is set.
@@ -20,43 +20,45 @@ pub(super) struct Position {
     pub(super) unfinished: bool,
     /// Fingerprint ([`marks`]) of the keys that `revision` wrote, or 0 if unknown. It detects a source that was
     /// restored from a backup and has reached the same revision again with different writes.
-    pub(super) marks: u64,
+    pub(super) fingerprint: u64,
 }
 
 /// Computes an order-independent fingerprint of the keys that one revision wrote.
-pub(super) fn marks<'k>(written: impl IntoIterator<Item = &'k mvccpb::KeyValue>) -> u64 {
-    written.into_iter().fold(0, |marks, kv| {
+pub(super) fn revision_fingerprint<'k>(
+    written: impl IntoIterator<Item = &'k mvccpb::KeyValue>,
+) -> u64 {
+    written.into_iter().fold(0, |hash, kv| {
         let numbers = [kv.create_revision, kv.version, kv.lease].map(i64::to_be_bytes);
-        marks ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
+        hash ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
     })
 }
 
-impl Position {
+impl MirrorPosition {
     /// Encodes the position as human-readable JSON, for storage in the destination.
-    pub(super) fn written(self, prefix: &str) -> String {
+    pub(super) fn to_json(self, prefix: &str) -> String {
         json!({
             "from": format!("{:x}", self.cluster),
             "prefix": prefix,
             "revision": self.revision,
             "unfinished": self.unfinished,
-            "marks": format!("{:x}", self.marks),
+            "marks": format!("{:x}", self.fingerprint),
         })
         .to_string()
     }
 
-    /// Decodes the output of [`Position::written`]. Returns `None` if the value is invalid or belongs to another
+    /// Decodes the output of [`MirrorPosition::to_json`]. Returns `None` if the value is invalid or belongs to another
     /// prefix.
-    pub(super) fn read(value: &[u8], prefix: &str) -> Option<Position> {
+    pub(super) fn from_json(value: &[u8], prefix: &str) -> Option<MirrorPosition> {
         let value: Value = serde_json::from_slice(value).ok()?;
         if value["prefix"] != prefix {
             return None;
         }
-        Some(Position {
+        Some(MirrorPosition {
             cluster: u64::from_str_radix(value["from"].as_str()?, 16).ok()?,
             revision: value["revision"].as_i64()?,
             unfinished: value["unfinished"].as_bool()?,
             // Positions written by earlier releases lack this field.
-            marks: match &value["marks"] {
+            fingerprint: match &value["marks"] {
                 Value::String(marks) => u64::from_str_radix(marks, 16).ok()?,
                 _ => 0,
             },
@@ -66,12 +68,12 @@ impl Position {
 
 /// Whether `key` is the position key of any mirror, including this mirror's key `own`. Such keys describe the cluster
 /// that holds them and are never copied.
-pub(super) fn is_position(key: &[u8], own: &str) -> bool {
-    key == own.as_bytes() || key.starts_with(POSITION.as_bytes())
+pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
+    key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
 }
 
 /// Returns the start and end of the key range with `prefix`. An empty prefix selects all keys.
-pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let everything = (vec![0], vec![0]);
     let mut end = prefix.as_bytes().to_vec();
     // UTF-8 never contains the byte 0xff, so the increment cannot overflow.
@@ -84,14 +86,14 @@ pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// Returns a comparison that holds if the position key was last written at revision `moved` of the destination. A
+/// Returns a comparison that holds if the position key was last written at revision `mod_revision` of the destination. A
 /// revision of 0 means that the key must not exist.
-pub(super) fn unmoved(key: &str, moved: i64) -> pb::Compare {
+pub(super) fn position_unchanged(key: &str, mod_revision: i64) -> pb::Compare {
     pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),
         target: pb::compare::CompareTarget::Mod.into(),
         key: key.to_owned().into(),
-        target_union: Some(pb::compare::TargetUnion::ModRevision(moved)),
+        target_union: Some(pb::compare::TargetUnion::ModRevision(mod_revision)),
         ..Default::default()
     }
 }
@@ -101,24 +103,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_is_read_as_it_was_written() {
-        let position = Position {
+    fn mirror_position_round_trips_through_json() {
+        let position = MirrorPosition {
             cluster: u64::MAX,
             revision: 7,
             unfinished: true,
-            marks: u64::MAX,
+            fingerprint: u64::MAX,
         };
-        let written = position.written("/a\"/");
-        assert_eq!(Position::read(written.as_bytes(), "/a\"/"), Some(position));
-        assert_eq!(Position::read(written.as_bytes(), "/b/"), None);
-        assert_eq!(Position::read(b"1", ""), None);
+        let written = position.to_json("/a\"/");
+        assert_eq!(
+            MirrorPosition::from_json(written.as_bytes(), "/a\"/"),
+            Some(position)
+        );
+        assert_eq!(MirrorPosition::from_json(written.as_bytes(), "/b/"), None);
+        assert_eq!(MirrorPosition::from_json(b"1", ""), None);
         let earlier = br#"{"from":"7","prefix":"","revision":9,"unfinished":false}"#;
-        assert_eq!(Position::read(earlier, "").map(|read| read.marks), Some(0));
+        assert_eq!(
+            MirrorPosition::from_json(earlier, "").map(|read| read.fingerprint),
+            Some(0)
+        );
     }
 
     #[test]
-    fn a_prefix_is_a_range() {
-        assert_eq!(range(""), (vec![0], vec![0]));
-        assert_eq!(range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
+    fn prefix_converts_to_key_range() {
+        assert_eq!(prefix_range(""), (vec![0], vec![0]));
+        assert_eq!(prefix_range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
     }
 }

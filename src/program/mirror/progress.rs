@@ -5,61 +5,61 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Interval between progress lines when standard error is not a terminal.
-const LOGGED_EVERY: Duration = Duration::from_mins(1);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Current phase of a mirror, with its progress in that phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum MirrorPhase {
     /// The mirror is still connecting to the clusters.
     Connecting,
     /// The initial copy is running and has compared this many keys.
     Copying(u64),
     /// The mirror follows the source and lags behind it by this many revisions.
-    Behind(i64),
+    Following(i64),
 }
 
 /// Reports a mirror's progress on standard error.
-pub(super) struct Progress {
+pub(super) struct ProgressReporter {
     is_terminal: bool,
-    stage: Stage,
+    stage: MirrorPhase,
     /// Number of changes applied to the destination.
     changes: u64,
     logged: Option<Instant>,
     /// Whether the mirror has made progress since the retry loop last checked.
-    moved: bool,
+    has_progressed: bool,
     /// The error that was last reported, so that it is not repeated.
-    trouble: Option<String>,
+    last_error: Option<String>,
 }
 
-impl Progress {
-    pub(super) fn new() -> Progress {
-        Progress {
+impl ProgressReporter {
+    pub(super) fn new() -> ProgressReporter {
+        ProgressReporter {
             is_terminal: stderr().is_terminal(),
-            stage: Stage::Connecting,
+            stage: MirrorPhase::Connecting,
             changes: 0,
             logged: None,
-            moved: false,
-            trouble: None,
+            has_progressed: false,
+            last_error: None,
         }
     }
 
     /// Adds to the number of changes applied to the destination.
-    pub(super) fn brought(&mut self, changes: usize) {
+    pub(super) fn add_changes(&mut self, changes: usize) {
         self.changes += changes as u64;
     }
 
     /// Records the mirror's current phase and prints the progress line if one is due.
-    pub(super) fn reached(&mut self, stage: Stage) {
+    pub(super) fn report(&mut self, stage: MirrorPhase) {
         let is_new = std::mem::discriminant(&stage) != std::mem::discriminant(&self.stage);
         self.stage = stage;
-        self.moved = true;
-        self.trouble = None;
+        self.has_progressed = true;
+        self.last_error = None;
         if self.is_terminal {
             self.write(&format!("\r{}\x1b[K", self.line()));
         } else if is_new
             || self
                 .logged
-                .is_none_or(|last| last.elapsed() >= LOGGED_EVERY)
+                .is_none_or(|last| last.elapsed() >= LOG_INTERVAL)
         {
             self.logged = Some(Instant::now());
             self.write(&format!("{}\n", self.line()));
@@ -67,16 +67,16 @@ impl Progress {
     }
 
     /// Returns whether the mirror has made progress since the last call.
-    pub(super) fn has_moved(&mut self) -> bool {
-        std::mem::take(&mut self.moved)
+    pub(super) fn take_progressed(&mut self) -> bool {
+        std::mem::take(&mut self.has_progressed)
     }
 
     /// Prints the error that causes a retry, unless it is the same as the previous one.
-    pub(super) fn waits(&mut self, trouble: String) {
-        if self.trouble.as_ref() != Some(&trouble) {
+    pub(super) fn report_retry(&mut self, error: String) {
+        if self.last_error.as_ref() != Some(&error) {
             let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
-            self.write(&format!("{begin}{trouble}; trying again\n"));
-            self.trouble = Some(trouble);
+            self.write(&format!("{begin}{error}; trying again\n"));
+            self.last_error = Some(error);
         }
     }
 
@@ -84,16 +84,18 @@ impl Progress {
     pub(super) fn line(&self) -> String {
         let changes = self.changes;
         match self.stage {
-            Stage::Connecting => "connecting".to_owned(),
-            Stage::Copying(keys) => format!("copying: {keys} keys compared, {changes} changed"),
-            Stage::Behind(revisions) => {
+            MirrorPhase::Connecting => "connecting".to_owned(),
+            MirrorPhase::Copying(keys) => {
+                format!("copying: {keys} keys compared, {changes} changed")
+            }
+            MirrorPhase::Following(revisions) => {
                 format!("following: {revisions} revisions behind, {changes} changes copied")
             }
         }
     }
 
     /// Ends the progress line on a terminal with a newline.
-    pub(super) fn end(&self) {
+    pub(super) fn finish(&self) {
         if self.is_terminal {
             self.write("\n");
         }

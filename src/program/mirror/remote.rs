@@ -1,7 +1,7 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
-use super::trouble::{Trouble, readable};
-use crate::args::commands::mirror::{Login, Reached, Trust};
+use super::error::{MirrorError, strip_control_chars};
+use crate::args::commands::mirror::{ClientTlsFiles, ClusterConnection, MirrorLogin};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsRules, with_deadline,
@@ -15,58 +15,61 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Timeout of a single call.
-const LIMIT: Duration = Duration::from_secs(15);
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Keep-alive pings for the connection to the source. etcd treats more frequent pings as abuse, and also any ping on a
 /// connection without calls. The destination has no open stream and so gets no pings.
-const PINGS: Keepalive = Keepalive {
+const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_secs(10),
     timeout: Duration::from_secs(10),
 };
 
 /// Client for one cluster. It uses one member at a time.
-pub(super) struct Remote {
+pub(super) struct ClusterClient {
     members: Vec<(String, Channel)>,
     /// Index of the member that requests are sent to.
-    at: usize,
-    login: Option<Login>,
+    current: usize,
+    login: Option<MirrorLogin>,
     token: Option<AsciiMetadataValue>,
 }
 
-impl Remote {
+impl ClusterClient {
     /// Creates a client without connecting yet. `has_stream` enables keep-alive pings.
     ///
     /// # Errors
     /// Returns an error if the TLS files cannot be loaded.
-    pub(super) fn new(reached: &Reached, has_stream: bool) -> Result<Remote, TlsError> {
-        let tls = reached.trust.clone().map(trusting).transpose()?;
+    pub(super) fn new(
+        connection: &ClusterConnection,
+        has_stream: bool,
+    ) -> Result<ClusterClient, TlsError> {
+        let tls = connection.tls.clone().map(client_tls).transpose()?;
         let options = ChannelOptions {
-            connect_timeout: CONNECT,
-            keepalive: has_stream.then_some(PINGS),
+            connect_timeout: CONNECT_TIMEOUT,
+            keepalive: has_stream.then_some(SOURCE_KEEPALIVE),
         };
-        let members = reached.members.iter();
+        let members = connection.members.iter();
         let members = members.map(|(url, address)| {
             let channel = Channel::secured(address.as_str(), options, tls.clone());
             (url.clone(), channel)
         });
-        Ok(Remote {
+        Ok(ClusterClient {
             members: members.collect(),
-            at: 0,
-            login: reached.login.clone(),
+            current: 0,
+            login: connection.login.clone(),
             token: None,
         })
     }
 
     /// Switches to the next member for subsequent requests.
-    pub(super) fn turn(&mut self) {
-        self.at = (self.at + 1) % self.members.len();
+    pub(super) fn switch_member(&mut self) {
+        self.current = (self.current + 1) % self.members.len();
     }
 
     /// Logs in and stores the token, if a user is configured.
-    pub(super) async fn open(&mut self) -> Result<(), Trouble> {
+    pub(super) async fn log_in(&mut self) -> Result<(), MirrorError> {
         self.token = None;
         let Some(login) = &self.login else {
             return Ok(());
@@ -75,117 +78,133 @@ impl Remote {
             name: login.name.clone(),
             password: login.password.clone().unwrap_or_default(),
         };
-        let answer = self.ask(request, |channel, request| async move {
+        let response = self.call_member(request, |channel, request| async move {
             AuthClient::new(channel).authenticate(request).await
         });
-        match answer.await {
-            Ok(answer) => {
-                let token = answer.token.parse();
-                let unusable = |_| Trouble::Lasting(self.says("its token is no header's value"));
+        match response.await {
+            Ok(response) => {
+                let token = response.token.parse();
+                let unusable = |_| {
+                    MirrorError::Permanent(self.with_endpoint("its token is no header's value"))
+                };
                 self.token = Some(token.map_err(unusable)?);
                 Ok(())
             }
             // With auth disabled, no token is needed.
             Err(status) if status.message().contains("authentication is not enabled") => Ok(()),
-            Err(status) => Err(self.trouble(&status)),
+            Err(status) => Err(self.classify_error(&status)),
         }
     }
 
     pub(super) async fn range(
         &self,
         range: pb::RangeRequest,
-    ) -> Result<pb::RangeResponse, Trouble> {
-        let answer = self.ask(range, |channel, request| async move {
+    ) -> Result<pb::RangeResponse, MirrorError> {
+        let response = self.call_member(range, |channel, request| async move {
             let client = KvClient::new(channel);
             // A page of large values can exceed the default message size limit.
             let mut client = client.max_decoding_message_size(usize::MAX);
             client.range(request).await
         });
-        answer.await.map_err(|status| self.trouble(&status))
+        response
+            .await
+            .map_err(|status| self.classify_error(&status))
     }
 
-    pub(super) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Trouble> {
-        let answer = self.ask(txn, |channel, request| async move {
+    pub(super) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, MirrorError> {
+        let response = self.call_member(txn, |channel, request| async move {
             KvClient::new(channel).txn(request).await
         });
-        answer.await.map_err(|status| self.trouble(&status))
+        response
+            .await
+            .map_err(|status| self.classify_error(&status))
     }
 
     /// Returns the TTL with which a lease was granted, or `None` if the lease has expired or been revoked.
-    pub(super) async fn granted(&self, id: i64) -> Result<Option<i64>, Trouble> {
+    pub(super) async fn granted_ttl(&self, id: i64) -> Result<Option<i64>, MirrorError> {
         let request = pb::LeaseTimeToLiveRequest { id, keys: false };
-        let answer = self.ask(request, |channel, request| async move {
+        let response = self.call_member(request, |channel, request| async move {
             LeaseClient::new(channel).lease_time_to_live(request).await
         });
-        let answer = answer.await.map_err(|status| self.trouble(&status))?;
-        Ok((answer.ttl > 0).then_some(answer.granted_ttl))
+        let response = response
+            .await
+            .map_err(|status| self.classify_error(&status))?;
+        Ok((response.ttl > 0).then_some(response.granted_ttl))
     }
 
     /// Grants a lease with the given id. Returns `false` if the lease already exists.
-    pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<bool, Trouble> {
+    pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<bool, MirrorError> {
         let request = pb::LeaseGrantRequest { id, ttl };
-        let answer = self.ask(request, |channel, request| async move {
+        let response = self.call_member(request, |channel, request| async move {
             LeaseClient::new(channel).lease_grant(request).await
         });
-        match answer.await {
+        match response.await {
             Ok(_) => Ok(true),
             Err(status) if status.message().contains("lease already exists") => Ok(false),
-            Err(status) => Err(self.trouble(&status)),
+            Err(status) => Err(self.classify_error(&status)),
         }
     }
 
     /// Renews leases and returns the id and new TTL of each. A TTL of 0 means that the lease no longer exists.
-    pub(super) async fn renew(&self, ids: Vec<i64>) -> Result<Vec<(i64, i64)>, Trouble> {
-        let renewed = self.ask(ids, |channel, request| async move {
+    pub(super) async fn renew(&self, ids: Vec<i64>) -> Result<Vec<(i64, i64)>, MirrorError> {
+        let renewed = self.call_member(ids, |channel, request| async move {
             let request = request.map(|ids| {
                 let ids = ids.into_iter().map(|id| pb::LeaseKeepAliveRequest { id });
                 tokio_stream::iter(ids.collect::<Vec<_>>())
             });
             let mut client = LeaseClient::new(channel);
-            let mut answers = client.lease_keep_alive(request).await?.into_inner();
+            let mut responses = client.lease_keep_alive(request).await?.into_inner();
             let mut renewed = Vec::new();
-            while let Some(answer) = answers.message().await? {
-                renewed.push((answer.id, answer.ttl));
+            while let Some(response) = responses.message().await? {
+                renewed.push((response.id, response.ttl));
             }
             Ok(Response::new(renewed))
         });
-        renewed.await.map_err(|status| self.trouble(&status))
+        renewed.await.map_err(|status| self.classify_error(&status))
     }
 
     /// Opens a watch stream that requires a leader, so that the stream fails if the member loses its leader.
     pub(super) async fn watch(
         &self,
         requests: impl tonic::IntoStreamingRequest<Message = pb::WatchRequest>,
-    ) -> Result<Streaming<pb::WatchResponse>, Trouble> {
+    ) -> Result<Streaming<pb::WatchResponse>, MirrorError> {
         let mut request = requests.into_streaming_request();
-        self.sign(&mut request);
+        self.add_token(&mut request);
         let yes = AsciiMetadataValue::from_static("true");
         request.metadata_mut().insert("hasleader", yes);
-        let client = WatchClient::new(self.members[self.at].1.clone());
+        let client = WatchClient::new(self.members[self.current].1.clone());
         // A single response can be huge, because one transaction may delete a million keys.
         let mut client = client.max_decoding_message_size(usize::MAX);
-        let opened = tokio::time::timeout(LIMIT, client.watch(request)).await;
+        let opened = tokio::time::timeout(CALL_TIMEOUT, client.watch(request)).await;
         let opened = opened.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
-        Ok(opened.map_err(|status| self.trouble(&status))?.into_inner())
+        Ok(opened
+            .map_err(|status| self.classify_error(&status))?
+            .into_inner())
     }
 
     /// Prefixes an error message with the URL of the current member.
-    pub(super) fn says(&self, text: &str) -> String {
-        format!("{}: {}", self.members[self.at].0, readable(text))
+    pub(super) fn with_endpoint(&self, text: &str) -> String {
+        format!(
+            "{}: {}",
+            self.members[self.current].0,
+            strip_control_chars(text)
+        )
     }
 
     /// Converts a gRPC status to a transient, permanent or compaction error of the mirror.
-    pub(super) fn trouble(&self, status: &Status) -> Trouble {
-        Trouble::of(status.code(), status.message(), |text| self.says(text))
+    pub(super) fn classify_error(&self, status: &Status) -> MirrorError {
+        MirrorError::from_status(status.code(), status.message(), |text| {
+            self.with_endpoint(text)
+        })
     }
 
-    fn sign<M>(&self, request: &mut Request<M>) {
+    fn add_token<M>(&self, request: &mut Request<M>) {
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.clone());
         }
     }
 
-    async fn ask<M, R, F>(
+    async fn call_member<M, R, F>(
         &self,
         message: M,
         call: impl FnOnce(Channel, Request<M>) -> F,
@@ -193,20 +212,23 @@ impl Remote {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let channel = self.members[self.at].1.clone();
-        let signed = |mut request| {
-            self.sign(&mut request);
+        let channel = self.members[self.current].1.clone();
+        let with_token = |mut request| {
+            self.add_token(&mut request);
             call(channel, request)
         };
-        let answer = with_deadline(LIMIT, message, signed).await;
-        answer.map(Response::into_inner)
+        let response = with_deadline(CALL_TIMEOUT, message, with_token).await;
+        response.map(Response::into_inner)
     }
 }
 
-fn trusting(trust: Trust) -> Result<ClientTls, TlsError> {
-    let Trust { authority, own } = trust;
+fn client_tls(trust: ClientTlsFiles) -> Result<ClientTls, TlsError> {
+    let ClientTlsFiles {
+        authority,
+        client_certificate: own,
+    } = trust;
     match own {
-        None => ClientTls::nameless(authority),
+        None => ClientTls::without_client_cert(authority),
         Some((certificate, key)) => ClientTls::load(TlsFiles {
             certificate,
             key,

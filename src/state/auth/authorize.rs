@@ -9,23 +9,23 @@ use super::super::lease::Leases;
 use super::super::name::{RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
+use super::permission_cache::UserPermissions;
 use super::range_set::RangeSet;
-use super::rights::UserRights;
 use crate::planted::{Bug, planted};
 
 /// The keys that a caller may read and write.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) enum Access<'a> {
+pub(in crate::state) enum KeyAccess<'a> {
     /// The caller may access all keys.
     Unrestricted,
     /// The caller may access the keys that its roles allow.
-    Limited(&'a UserRights),
+    Limited(&'a UserPermissions),
     /// The caller may access no keys, because its certificate's CN is not a known user.
     Nothing,
 }
 
 /// The authenticated party whose permissions apply to a request.
-enum Subject<'a> {
+enum AuthSubject<'a> {
     /// No check is needed: auth is disabled, or the caller is the cluster itself.
     Unchecked,
     /// A user with a valid credential.
@@ -50,8 +50,8 @@ impl AuthStore {
     /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::Unchecked => Ok(()),
-            Subject::User(user) => self.check_root(user),
+            AuthSubject::Unchecked => Ok(()),
+            AuthSubject::User(user) => self.check_root(user),
         }
     }
 
@@ -65,8 +65,8 @@ impl AuthStore {
         name: &UserName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::User(user) if user != name => self.check_root(user),
-            Subject::User(_) | Subject::Unchecked => Ok(()),
+            AuthSubject::User(user) if user != name => self.check_root(user),
+            AuthSubject::User(_) | AuthSubject::Unchecked => Ok(()),
         }
     }
 
@@ -80,8 +80,8 @@ impl AuthStore {
         role: &RoleName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::User(user) if !self.rights.holds(user, role) => self.check_root(user),
-            Subject::User(_) | Subject::Unchecked => Ok(()),
+            AuthSubject::User(user) if !self.permissions.holds(user, role) => self.check_root(user),
+            AuthSubject::User(_) | AuthSubject::Unchecked => Ok(()),
         }
     }
 
@@ -91,11 +91,11 @@ impl AuthStore {
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
     /// credential, and [`ApplyError::AuthOldRevision`] for a JWT with a stale auth revision.
-    pub(in crate::state) fn access(&self, caller: &Caller) -> Result<Access<'_>, ApplyError> {
-        let Subject::User(user) = self.subject(caller)? else {
-            return Ok(Access::Unrestricted);
+    pub(in crate::state) fn access(&self, caller: &Caller) -> Result<KeyAccess<'_>, ApplyError> {
+        let AuthSubject::User(user) = self.subject(caller)? else {
+            return Ok(KeyAccess::Unrestricted);
         };
-        if bound_revision(caller).is_some_and(|revision| revision < self.revision) {
+        if claimed_revision(caller).is_some_and(|revision| revision < self.revision) {
             return Err(ApplyError::AuthOldRevision);
         }
         Ok(self.access_of(user))
@@ -107,26 +107,26 @@ impl AuthStore {
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::PermissionDenied`] if the user has been
     /// deleted, and [`ApplyError::InvalidAuthToken`] if the user's epoch has changed.
-    pub(in crate::state) fn lasting_access(
+    pub(in crate::state) fn long_running_access(
         &self,
         caller: &Caller,
-    ) -> Result<Access<'_>, ApplyError> {
+    ) -> Result<KeyAccess<'_>, ApplyError> {
         if !self.enabled {
-            return Ok(Access::Unrestricted);
+            return Ok(KeyAccess::Unrestricted);
         }
         let (name, credential) = match &caller.identity {
-            Identity::Internal => return Ok(Access::Unrestricted),
+            Identity::Internal => return Ok(KeyAccess::Unrestricted),
             Identity::Anonymous => return Err(ApplyError::UserEmpty),
             Identity::User(name, credential) => (name, credential),
         };
         let user = self.users.get(name).ok_or(ApplyError::PermissionDenied)?;
         let epoch = self.epoch(user);
-        let outlived = match credential {
+        let epoch_changed = match credential {
             Credential::SimpleToken(_, resolved) => *resolved != epoch,
             Credential::Jwt(claim) => *claim < epoch,
             Credential::Certificate => false,
         };
-        if outlived {
+        if epoch_changed {
             return Err(ApplyError::InvalidAuthToken);
         }
         Ok(self.access_of(name))
@@ -137,9 +137,12 @@ impl AuthStore {
     /// current auth revision. That credential is valid until the next auth change.
     ///
     /// # Errors
-    /// Returns the errors of [`AuthStore::lasting_access`].
-    pub(in crate::state) fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
-        self.lasting_access(caller)?;
+    /// Returns the errors of [`AuthStore::long_running_access`].
+    pub(in crate::state) fn revalidate_caller(
+        &self,
+        caller: &Caller,
+    ) -> Result<Caller, ApplyError> {
+        self.long_running_access(caller)?;
         let mut caller = caller.clone();
         if self.access(&caller).is_err()
             && let Identity::User(_, credential) = &mut caller.identity
@@ -157,30 +160,30 @@ impl AuthStore {
     /// credential.
     pub(in crate::state) fn is_unrestricted(&self, caller: &Caller) -> Result<bool, ApplyError> {
         Ok(match self.subject(caller)? {
-            Subject::Unchecked => true,
-            Subject::User(user) => matches!(self.access_of(user), Access::Unrestricted),
+            AuthSubject::Unchecked => true,
+            AuthSubject::User(user) => matches!(self.access_of(user), KeyAccess::Unrestricted),
         })
     }
 
     /// Returns the keys that `user` may access, without checking any credential.
-    fn access_of(&self, user: &UserName) -> Access<'_> {
-        match self.rights.of(user) {
-            Some(rights) if rights.root => Access::Unrestricted,
-            Some(rights) => Access::Limited(rights),
-            None => Access::Nothing,
+    fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
+        match self.permissions.of(user) {
+            Some(rights) if rights.root => KeyAccess::Unrestricted,
+            Some(rights) => KeyAccess::Limited(rights),
+            None => KeyAccess::Nothing,
         }
     }
 
-    fn subject<'a>(&self, caller: &'a Caller) -> Result<Subject<'a>, ApplyError> {
+    fn subject<'a>(&self, caller: &'a Caller) -> Result<AuthSubject<'a>, ApplyError> {
         if !self.enabled {
-            return Ok(Subject::Unchecked);
+            return Ok(AuthSubject::Unchecked);
         }
         match &caller.identity {
-            Identity::Internal => Ok(Subject::Unchecked),
+            Identity::Internal => Ok(AuthSubject::Unchecked),
             Identity::Anonymous => Err(ApplyError::UserEmpty),
             Identity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
-            Identity::User(name, credential) if self.is_alive(name, credential) => {
-                Ok(Subject::User(name))
+            Identity::User(name, credential) if self.is_credential_valid(name, credential) => {
+                Ok(AuthSubject::User(name))
             }
             Identity::User(..) => Err(ApplyError::InvalidAuthToken),
         }
@@ -188,7 +191,7 @@ impl AuthStore {
 
     /// Whether `credential` is still valid for the user `name`. Only the issuer can revoke a certificate, so a
     /// certificate is valid here even if the user does not exist. Permissions are checked separately.
-    fn is_alive(&self, name: &UserName, credential: &Credential) -> bool {
+    fn is_credential_valid(&self, name: &UserName, credential: &Credential) -> bool {
         if planted(Bug::AuthRevisionIgnoredA) {
             return true;
         }
@@ -206,7 +209,7 @@ impl AuthStore {
     }
 
     fn check_root(&self, user: &UserName) -> Result<(), ApplyError> {
-        match self.rights.of(user) {
+        match self.permissions.of(user) {
             Some(rights) if rights.root => Ok(()),
             Some(_) => Err(ApplyError::PermissionDenied),
             None => Err(ApplyError::UserNotFound),
@@ -218,7 +221,7 @@ impl AuthStore {
 /// has one, because its claim is the same on every member that verifies it. For a simple token, the state holds both
 /// the token's validity and the user's permissions, so unrelated auth changes since the lookup are no reason to reject
 /// a request.
-fn bound_revision(caller: &Caller) -> Option<u64> {
+fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         Identity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
         Identity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
@@ -228,7 +231,7 @@ fn bound_revision(caller: &Caller) -> Option<u64> {
 }
 
 /// Permission checks on keys. They fail only with [`ApplyError::PermissionDenied`].
-impl Access<'_> {
+impl KeyAccess<'_> {
     /// Checks that the caller may read `range`.
     pub(in crate::state) fn read(&self, range: &RawRange) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.read)
@@ -246,7 +249,7 @@ impl Access<'_> {
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
         // or not.
-        if put.lease != 0 && !matches!(self, Access::Unrestricted) {
+        if put.lease != 0 && !matches!(self, KeyAccess::Unrestricted) {
             let mut attached = leases.keys(put.lease);
             attached.try_for_each(|key| self.write(&RawRange::single(key)))?;
         }
@@ -315,12 +318,12 @@ impl Access<'_> {
     fn covers(
         &self,
         range: &RawRange,
-        set: impl Fn(&UserRights) -> &RangeSet,
+        set: impl Fn(&UserPermissions) -> &RangeSet,
     ) -> Result<(), ApplyError> {
         match self {
-            Access::Unrestricted => Ok(()),
-            Access::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
-            Access::Limited(_) | Access::Nothing => Err(ApplyError::PermissionDenied),
+            KeyAccess::Unrestricted => Ok(()),
+            KeyAccess::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
+            KeyAccess::Limited(_) | KeyAccess::Nothing => Err(ApplyError::PermissionDenied),
         }
     }
 }
@@ -337,7 +340,7 @@ mod tests {
 
     /// Returns a state in which `alice` has epoch 5 and a token that was issued at `epoch`. Apply revokes tokens when
     /// the epoch changes, so the two differ only in a corrupt image.
-    fn with_token_of(epoch: u64) -> State {
+    fn state_with_token_epoch(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,
             password_revision: 5,
@@ -363,18 +366,21 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(issued_epoch: u64, resolved_epoch: u64, alive: Result<(), ApplyError>) {
+    fn check(issued_epoch: u64, resolved_epoch: u64, expected: Result<(), ApplyError>) {
         let credential = Credential::SimpleToken(KEY, resolved_epoch);
         let identity = Identity::User("alice".into(), credential);
         let caller = Caller {
             identity,
             auth_revision: 5,
         };
-        assert_eq!(with_token_of(issued_epoch).check_identity(&caller), alive);
+        assert_eq!(
+            state_with_token_epoch(issued_epoch).check_identity(&caller),
+            expected
+        );
     }
 
     #[test]
-    fn a_token_needs_the_epoch_of_its_issue_its_use_and_its_user_to_agree() {
+    fn token_is_valid_only_if_issued_and_resolved_in_the_users_epoch() {
         check(5, 5, Ok(()));
         check(3, 3, Err(ApplyError::InvalidAuthToken));
         check(3, 5, Err(ApplyError::InvalidAuthToken));

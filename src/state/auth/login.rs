@@ -3,7 +3,7 @@
 
 use super::super::LoginRecord;
 use super::super::command::{Authenticate, TokenKey, TokenKind};
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
 use super::super::outcome::{ApplyError, Response, Write};
 use super::super::record::TokenRecord;
@@ -30,7 +30,7 @@ impl AuthStore {
         &mut self,
         index: u64,
         login: Authenticate,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<Response, ApplyError> {
         let Authenticate {
             user: name,
@@ -54,7 +54,7 @@ impl AuthStore {
             // The member that received the login signs the JWT. Nothing is stored.
             TokenKind::Jwt => Ok(Response::Admitted(self.revision)),
             TokenKind::Simple => {
-                self.make_room(&name, limits, effects)?;
+                self.enforce_token_limits(&name, limits, effects)?;
                 let key = TokenKey { index, prefix_hash };
                 let record = TokenRecord {
                     user: name,
@@ -74,7 +74,7 @@ impl AuthStore {
 #[cfg(test)]
 mod tests {
     use crate::planted::{Bug, plant};
-    use crate::state::tests::folded_store::{FoldedStore, apply_as_cluster};
+    use crate::state::tests::memory_store::{MemoryStore, apply_as_cluster};
     use crate::state::*;
 
     fn apply(state: &mut State, op: Op) -> Response {
@@ -82,7 +82,7 @@ mod tests {
     }
 
     /// Applies a login whose password was changed after the comparison.
-    fn late_login() -> (State, Response) {
+    fn login_racing_password_change() -> (State, Response) {
         let hash = |text: &'static str| PasswordHash(text.into());
         let root = UserAdd {
             name: ROOT.into(),
@@ -108,14 +108,14 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_changed_after_the_comparison_gives_no_token() {
-        let (state, response) = late_login();
+    fn login_issues_no_token_if_password_changed_after_comparison() {
+        let (state, response) = login_racing_password_change();
         assert_eq!(response, Response::AuthenticateAgain);
         assert!(state.image().tokens.is_empty());
     }
 
     #[test]
-    fn a_user_without_password_cannot_log_in_whatever_hash_is_stored() {
+    fn no_password_user_cannot_log_in_even_with_a_stored_hash() {
         let password = PasswordHash("left over".into());
         let user = UserRecord {
             password,
@@ -145,15 +145,15 @@ mod tests {
             op,
         };
         let applied = state
-            .apply(1, 1, Some(command), &FoldedStore::default())
+            .apply(1, 1, Some(command), &MemoryStore::default())
             .unwrap();
         assert_eq!(applied.result, Err(ApplyError::AuthFailed));
     }
 
     #[test]
-    fn the_planted_bug_gives_one_that_works() {
+    fn planted_bug_issues_a_working_token_for_the_old_password() {
         plant(Some(Bug::AuthnChangepwToctouA));
-        let (state, response) = late_login();
+        let (state, response) = login_racing_password_change();
         plant(None);
         let Response::Authenticated(key) = response else {
             panic!("no token in {response:?}")

@@ -3,31 +3,31 @@
 //! the caller may make a change before any code here runs.
 
 mod authorize;
+mod enable_disable;
 mod login;
+mod permission_cache;
 mod queries;
 mod range_set;
-mod rights;
 mod role;
 mod roles;
-mod switch;
-mod token_life;
+mod token_lifecycle;
 mod token_table;
 mod users;
 
-pub(super) use authorize::Access;
+pub(super) use authorize::KeyAccess;
 #[cfg(test)]
 pub(super) use role::permissions_of;
-pub(crate) use role::{role_row, whole_roles};
+pub(crate) use role::{merge_role_rows, role_row};
 
 use super::command::{Permission, TokenKey};
 use super::digest;
-use super::effects::Effects;
+use super::effects::ApplyEffects;
 use super::name::{RoleName, UserName};
 use super::outcome::{Event, Write};
 use super::record::{Meta, TokenRecord, UserRecord};
 use crate::planted::{Bug, planted};
 use imbl::OrdMap;
-use rights::Rights;
+use permission_cache::PermissionCache;
 use role::Role;
 use std::collections::BTreeMap;
 use token_table::TokenTable;
@@ -46,7 +46,7 @@ pub(super) struct AuthStore {
     roles: OrdMap<RoleName, Role>,
     tokens: TokenTable,
     /// Permission cache, derived from users and roles.
-    rights: Rights,
+    permissions: PermissionCache,
 }
 
 impl AuthStore {
@@ -63,28 +63,30 @@ impl AuthStore {
             generation: meta.generation,
             epoch_floor: meta.epoch_floor,
             users: users.into_iter().collect(),
-            roles: role::roles(roles),
+            roles: role::roles_from_rows(roles),
             tokens: TokenTable::restore(if planted(Bug::TokenTableVolatile) {
                 BTreeMap::new()
             } else {
                 tokens
             }),
-            rights: Rights::default(),
+            permissions: PermissionCache::default(),
         };
         for (name, user) in &store.users {
-            store.rights.set_user(name, None, Some(user), &store.roles);
+            store
+                .permissions
+                .set_user(name, None, Some(user), &store.roles);
         }
         store
     }
 
-    /// Planted bug: see [`super::State::keep_rights_of`].
-    pub(super) fn keep_rights_of(&mut self, before: &AuthStore) {
-        self.rights.keep(&before.rights);
+    /// Planted bug: see [`super::State::planted_keep_stale_permissions`].
+    pub(super) fn planted_keep_stale_permissions(&mut self, before: &AuthStore) {
+        self.permissions.planted_keep_stale(&before.permissions);
     }
 
-    /// Planted bug: see [`super::State::forget_rights`].
-    pub(super) fn forget_rights(&mut self) {
-        self.rights.forget();
+    /// Planted bug: see [`super::State::planted_clear_permissions`].
+    pub(super) fn planted_clear_permissions(&mut self) {
+        self.permissions.planted_clear();
     }
 
     /// Returns the users in their stored form.
@@ -111,7 +113,7 @@ impl AuthStore {
     }
 
     /// Fills in the auth fields of `meta`.
-    pub(super) fn describe(&self, meta: &mut Meta) {
+    pub(super) fn fill_meta(&self, meta: &mut Meta) {
         meta.auth_enabled = self.enabled;
         meta.auth_revision = self.revision;
         meta.generation = self.generation;
@@ -140,25 +142,25 @@ impl AuthStore {
     }
 
     /// Records an auth change that increments the auth revision, and returns the new revision.
-    fn revise(&mut self, effects: &mut Effects) -> u64 {
+    fn bump_revision(&mut self, effects: &mut ApplyEffects) -> u64 {
         self.revision += 1;
-        self.change(effects);
+        self.bump_generation(effects);
         self.revision
     }
 
     /// Records an auth change: increments the generation and notifies watchers.
-    fn change(&mut self, effects: &mut Effects) {
+    fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
         effects.events.push(Event::AuthChanged);
     }
 
     /// Writes a user, or deletes it (`None`), and updates the permission cache.
-    fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut Effects) {
+    fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut ApplyEffects) {
         let before = match &user {
             Some(user) => self.users.insert(name.clone(), user.clone()),
             None => self.users.remove(&name),
         };
-        self.rights
+        self.permissions
             .set_user(&name, before.as_ref(), user.as_ref(), &self.roles);
         effects.writes.push(Write::User(name, user));
     }

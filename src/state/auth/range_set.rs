@@ -11,25 +11,25 @@ use imbl::OrdMap;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RangeSet {
     /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
-    intervals: OrdMap<Start, UpperBound>,
+    intervals: OrdMap<IntervalStart, UpperBound>,
 }
 
 /// The first key of an interval, with its leading bytes stored inline. Most comparisons need only those bytes, which
 /// avoids a cache miss at each step of a search through thousands of intervals.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Start {
+struct IntervalStart {
     /// The first 16 bytes of the key, padded with zeros. If two heads differ, the keys sort in the same order as the
     /// heads.
     head: u128,
     key: Bytes,
 }
 
-impl Start {
-    fn new(key: &Bytes) -> Start {
+impl IntervalStart {
+    fn new(key: &Bytes) -> IntervalStart {
         let mut head = [0; size_of::<u128>()];
         let len = key.len().min(head.len());
         head[..len].copy_from_slice(&key[..len]);
-        Start {
+        IntervalStart {
             head: u128::from_be_bytes(head),
             key: key.clone(),
         }
@@ -44,7 +44,7 @@ impl RangeSet {
             return;
         }
         let KeyRange { start, mut end } = range;
-        let mut start = Start::new(&start);
+        let mut start = IntervalStart::new(&start);
         if let Some((before, before_end)) = self.intervals.get_prev(&start)
             && before_end.reaches(&start.key)
         {
@@ -70,12 +70,12 @@ impl RangeSet {
             return self.covers(&KeyRange::single(&range.start));
         }
         if planted(Bug::RangeMergeEdgesB) {
-            return self.covers_ends(range);
+            return self.planted_covers_ends(range);
         }
         // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
         // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
         self.intervals
-            .get_prev(&Start::new(&range.start))
+            .get_prev(&IntervalStart::new(&range.start))
             .is_some_and(|(_, end)| *end >= range.end)
     }
 }
@@ -83,8 +83,8 @@ impl RangeSet {
 /// Helpers that only planted bugs use.
 impl RangeSet {
     /// Planted bug: whether an interval of the set overlaps `range` or is adjacent to it.
-    pub(super) fn touches(&self, range: &KeyRange) -> bool {
-        let start = Start::new(&range.start);
+    pub(super) fn planted_touches(&self, range: &KeyRange) -> bool {
+        let start = IntervalStart::new(&range.start);
         let before = self.intervals.get_prev(&start);
         let after = self.intervals.get_next(&start);
         before.is_some_and(|(_, end)| end.reaches(&range.start))
@@ -92,8 +92,8 @@ impl RangeSet {
     }
 
     /// Planted bug: whether the set contains both ends of `range`, ignoring any gap in between.
-    fn covers_ends(&self, range: &KeyRange) -> bool {
-        let starts = self.intervals.get_prev(&Start::new(&range.start));
+    fn planted_covers_ends(&self, range: &KeyRange) -> bool {
+        let starts = self.intervals.get_prev(&IntervalStart::new(&range.start));
         let mut ends = self.intervals.iter();
         starts.is_some_and(|(_, end)| end.is_above(&range.start))
             && ends.any(|(start, end)| range.end.is_above(&start.key) && *end >= range.end)
@@ -104,7 +104,7 @@ impl RangeSet {
 mod tests {
     use super::*;
     use crate::state::RawRange;
-    use crate::state::tests::alphabet::{names, probes, raw_ranges};
+    use crate::state::tests::small_keys::{probes, range_contains, raw_ranges};
     use proptest::prelude::*;
 
     fn set_of(grants: &[RawRange]) -> RangeSet {
@@ -130,26 +130,26 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
-        fn covers_is_the_conjunction_over_all_keys(
+        fn range_is_covered_exactly_if_each_of_its_keys_is_granted(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
         ) {
             let set = set_of(&grants);
             assert_canonical(&set);
             let probes = probes();
             let granted: Vec<bool> =
-                probes.iter().map(|key| grants.iter().any(|grant| names(grant, key))).collect();
+                probes.iter().map(|key| grants.iter().any(|grant| range_contains(grant, key))).collect();
             for query in raw_ranges() {
-                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| names(&query, key)).peekable();
+                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| range_contains(&query, key)).peekable();
                 let expected = match inside.peek() {
                     Some(_) => inside.all(|(_, granted)| *granted),
-                    None => grants.iter().any(|grant| names(grant, &query.key)),
+                    None => grants.iter().any(|grant| range_contains(grant, &query.key)),
                 };
                 prop_assert_eq!(set.covers(&query.interval()), expected, "{:?} in {:?}", query, set);
             }
         }
 
         #[test]
-        fn the_order_of_grants_does_not_matter(
+        fn set_is_independent_of_grant_order(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..8),
         ) {
             let mut reversed = grants.clone();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn boundaries() {
+    fn covers_handles_interval_boundaries() {
         check(&[("a", "c")], ("a", ""), true);
         check(&[("a", "c")], ("c", ""), false);
         check(&[("a", "c")], ("b", "c"), true);

@@ -16,7 +16,7 @@ const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 type Permissions = OrdMap<RawRange, PermissionKind>;
 
 /// A write to one row of a role: the row's name and its permissions, or `None` to delete the row.
-pub(super) type Row = (RoleName, Option<Vec<Permission>>);
+pub(super) type RoleRowWrite = (RoleName, Option<Vec<Permission>>);
 
 /// A role's permissions, with their division into stored pages.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -39,7 +39,7 @@ impl Role {
 
     /// Returns all permissions of the role in sorted order.
     pub(super) fn permissions(&self) -> Vec<Permission> {
-        listed(&self.permissions)
+        to_permission_list(&self.permissions)
     }
 
     /// Sets the permission on `range`, or removes it if `kind` is `None`. Returns the previous kind and the rows to
@@ -49,11 +49,11 @@ impl Role {
         name: &RoleName,
         range: &RawRange,
         kind: Option<PermissionKind>,
-    ) -> (Option<PermissionKind>, Vec<Row>) {
+    ) -> (Option<PermissionKind>, Vec<RoleRowWrite>) {
         let before = set(&mut self.permissions, range, kind);
         let writes = if self.permissions.len() <= ONE_ROW_MAX {
             let gone = std::mem::take(&mut self.pages);
-            let gone = gone.keys().map(|page| (row(name, *page), None));
+            let gone = gone.keys().map(|page| (page_row_name(name, *page), None));
             gone.chain(self.first_row(name)).collect()
         } else if self.pages.is_empty() {
             for (range, kind) in &self.permissions {
@@ -65,32 +65,35 @@ impl Role {
             let number = page_of(range);
             let page = self.pages.entry(number).or_default();
             set(page, range, kind);
-            let stored = (!page.is_empty()).then(|| listed(page));
+            let stored = (!page.is_empty()).then(|| to_permission_list(page));
             if stored.is_none() {
                 self.pages.remove(&number);
             }
-            vec![(row(name, number), stored)]
+            vec![(page_row_name(name, number), stored)]
         };
         (before, writes)
     }
 
     /// Returns all rows that store this role under `name`.
-    pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = Row> {
+    pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
         let page = |(page, permissions): (&u8, &Permissions)| {
-            (row(name, *page), Some(listed(permissions)))
+            (
+                page_row_name(name, *page),
+                Some(to_permission_list(permissions)),
+            )
         };
         self.first_row(name).chain(self.pages.iter().map(page))
     }
 
     /// Returns the writes that delete all rows of the role `name`.
-    pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = Row> {
-        let pages = self.pages.keys().map(|page| row(name, *page));
+    pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
+        let pages = self.pages.keys().map(|page| page_row_name(name, *page));
         let rows = std::iter::once(role_row(name)).chain(pages);
         rows.map(|row| (row, None))
     }
 
     /// Returns the role's main row. It holds all permissions, or none if they are stored in pages.
-    fn first_row(&self, name: &RoleName) -> impl Iterator<Item = Row> + use<> {
+    fn first_row(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> + use<> {
         let permissions = if self.pages.is_empty() {
             self.permissions()
         } else {
@@ -106,14 +109,16 @@ pub(in crate::state) fn permissions_of(
     rows: &BTreeMap<RoleName, Vec<Permission>>,
     name: &RoleName,
 ) -> Option<Vec<Permission>> {
-    roles(rows.clone()).get(name).map(Role::permissions)
+    roles_from_rows(rows.clone())
+        .get(name)
+        .map(Role::permissions)
 }
 
 /// Builds the roles from their stored rows.
-pub(super) fn roles(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdMap<RoleName, Role> {
+pub(super) fn roles_from_rows(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdMap<RoleName, Role> {
     let mut roles: OrdMap<RoleName, Role> = OrdMap::new();
     for (row, permissions) in rows {
-        let (name, page) = parse(&row);
+        let (name, page) = parse_row_name(&row);
         let role = roles.entry(name).or_default();
         let permissions = permissions.into_iter();
         let permissions: Permissions = permissions.map(|one| (one.range, one.kind)).collect();
@@ -138,7 +143,7 @@ fn set(
     }
 }
 
-fn listed(permissions: &Permissions) -> Vec<Permission> {
+fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
     let permission = |(range, kind): (&RawRange, &PermissionKind)| Permission {
         kind: *kind,
         range: range.clone(),
@@ -152,10 +157,10 @@ fn page_of(range: &RawRange) -> u8 {
 }
 
 /// Merges stored rows into a map from each role to all of its permissions.
-pub(crate) fn whole_roles(
+pub(crate) fn merge_role_rows(
     rows: BTreeMap<RoleName, Vec<Permission>>,
 ) -> BTreeMap<RoleName, Vec<Permission>> {
-    let roles = roles(rows).into_iter();
+    let roles = roles_from_rows(rows).into_iter();
     roles
         .map(|(name, role)| (name, role.permissions()))
         .collect()
@@ -168,12 +173,12 @@ pub(crate) fn role_row(name: &RoleName) -> RoleName {
 
 /// Returns the name of a page's row: the name of the main row, a single zero byte, and the page number as two hex
 /// digits.
-fn row(name: &RoleName, page: u8) -> RoleName {
+fn page_row_name(name: &RoleName, page: u8) -> RoleName {
     format!("{}\0{page:02x}", role_row(name)).into()
 }
 
 /// Parses a row name into the role name and the page number, which is `None` for the main row.
-fn parse(row: &RoleName) -> (RoleName, Option<u8>) {
+fn parse_row_name(row: &RoleName) -> (RoleName, Option<u8>) {
     let text = row.as_str();
     let page = text.len().checked_sub(3).and_then(|at| {
         let (name, page) = (text.get(..at)?, text.get(at..)?.strip_prefix('\0')?);
@@ -196,7 +201,7 @@ mod tests {
     }
 
     /// Applies `writes` to the stored `rows`.
-    fn store(rows: &mut BTreeMap<RoleName, Vec<Permission>>, writes: Vec<Row>) {
+    fn store(rows: &mut BTreeMap<RoleName, Vec<Permission>>, writes: Vec<RoleRowWrite>) {
         for (name, row) in writes {
             match row {
                 Some(row) => rows.insert(name, row),
@@ -206,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_what_its_rows_hold_however_many_there_are() {
+    fn role_round_trips_through_its_rows_at_every_size() {
         let name = RoleName::from("role");
         let (mut role, mut rows) = (Role::default(), BTreeMap::new());
         let kind = PermissionKind::Read;
@@ -224,7 +229,7 @@ mod tests {
             );
             store(&mut rows, writes);
             assert_eq!(
-                roles(rows.clone()),
+                roles_from_rows(rows.clone()),
                 OrdMap::unit(name.clone(), role.clone())
             );
         }
@@ -232,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_row_says_whose_it_is() {
+    fn row_names_are_unique_and_parse_back_to_role_and_page() {
         let names = [
             "",
             "a",
@@ -247,10 +252,13 @@ mod tests {
         let mut rows = Vec::new();
         for name in names.map(RoleName::from) {
             rows.push(role_row(&name));
-            assert_eq!(parse(&role_row(&name)), (name.clone(), None));
+            assert_eq!(parse_row_name(&role_row(&name)), (name.clone(), None));
             for page in [0, 5, 255] {
-                rows.push(row(&name, page));
-                assert_eq!(parse(&row(&name, page)), (name.clone(), Some(page)));
+                rows.push(page_row_name(&name, page));
+                assert_eq!(
+                    parse_row_name(&page_row_name(&name, page)),
+                    (name.clone(), Some(page))
+                );
             }
         }
         let count = rows.len();

@@ -2,11 +2,11 @@
 //! authorised.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName};
 use super::super::outcome::{ApplyError, Write};
 use super::AuthStore;
-use super::role::{Role, Row};
+use super::role::{Role, RoleRowWrite};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
@@ -18,7 +18,7 @@ impl AuthStore {
     pub(in crate::state) fn role_add(
         &mut self,
         name: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if name.as_str().is_empty() {
             return Err(ApplyError::RoleEmpty);
@@ -26,9 +26,9 @@ impl AuthStore {
         if self.roles.contains_key(&name) {
             return Err(ApplyError::RoleAlreadyExist);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         let role = Role::default();
-        store(role.rows(&name), effects);
+        write_rows(role.rows(&name), effects);
         self.roles.insert(name, role);
         Ok(())
     }
@@ -41,14 +41,14 @@ impl AuthStore {
     pub(in crate::state) fn role_delete(
         &mut self,
         name: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if self.enabled && name.as_str() == ROOT {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         let role = self.roles.remove(&name).ok_or(ApplyError::RoleNotFound)?;
-        self.revise(effects);
-        for holder in self.rights.holders(&name) {
+        self.bump_revision(effects);
+        for holder in self.permissions.holders(&name) {
             let mut user = self
                 .users
                 .get(&holder)
@@ -58,14 +58,14 @@ impl AuthStore {
                 user.roles.remove(&name);
             }
             if planted(Bug::RoleDeleteKeepsCache) {
-                self.rights.forget_holder(&holder, &name);
+                self.permissions.remove_holder(&holder, &name);
                 self.users.insert(holder.clone(), user.clone());
                 effects.writes.push(Write::User(holder, Some(user)));
             } else {
                 self.set_user(holder, Some(user), effects);
             }
         }
-        store(role.removal(&name), effects);
+        write_rows(role.removal(&name), effects);
         Ok(())
     }
 
@@ -79,20 +79,20 @@ impl AuthStore {
         &mut self,
         name: RoleName,
         permission: Option<Permission>,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let Permission { kind, range } = permission.ok_or(ApplyError::PermissionNotGiven)?;
-        if range.granted().is_none() {
+        if range.granted_interval().is_none() {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         self.role(&name)?;
-        self.revise(effects);
-        let range = detached(&range);
+        self.bump_revision(effects);
+        let range = deep_copy(&range);
         let before = self.set_permission(&name, &range, Some(kind), effects);
         match before {
             // Only a change of kind can reduce access, so only that case needs a rebuild.
             Some(before) if before != kind => self.rebuild_holders(&name),
-            Some(_) | None => self.rights.grant(&name, &range, kind),
+            Some(_) | None => self.permissions.grant(&name, &range, kind),
         }
         Ok(())
     }
@@ -106,12 +106,12 @@ impl AuthStore {
         &mut self,
         name: RoleName,
         range: &RawRange,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if !self.role(&name)?.has(range) {
             return Err(ApplyError::PermissionNotGranted);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         self.set_permission(&name, range, None, effects);
         self.rebuild_holders(&name);
         Ok(())
@@ -128,33 +128,33 @@ impl AuthStore {
         name: &RoleName,
         range: &RawRange,
         kind: Option<PermissionKind>,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Option<PermissionKind> {
         let role = self.roles.get_mut(name).expect("the role exists");
         let (before, rows) = role.set(name, range, kind);
-        store(rows, effects);
+        write_rows(rows, effects);
         before
     }
 
     /// Rebuilds the cached permissions of every holder of `role`, after the role has lost a permission.
     fn rebuild_holders(&mut self, role: &RoleName) {
-        for holder in self.rights.holders(role) {
+        for holder in self.permissions.holders(role) {
             let user = self.users.get(&holder);
             assert!(user.is_some(), "only users hold roles");
-            self.rights.set_user(&holder, user, user, &self.roles);
+            self.permissions.set_user(&holder, user, user, &self.roles);
         }
     }
 }
 
 /// Adds the writes of role rows to `effects`.
-fn store(rows: impl IntoIterator<Item = Row>, effects: &mut Effects) {
+fn write_rows(rows: impl IntoIterator<Item = RoleRowWrite>, effects: &mut ApplyEffects) {
     let writes = rows.into_iter();
     let writes = writes.map(|(name, permissions)| Write::Role(name, permissions));
     effects.writes.extend(writes);
 }
 
 /// Copies the bytes of `range`, so that it no longer keeps the buffer of the whole request alive.
-fn detached(range: &RawRange) -> RawRange {
+fn deep_copy(range: &RawRange) -> RawRange {
     RawRange {
         key: Bytes::copy_from_slice(&range.key),
         range_end: Bytes::copy_from_slice(&range.range_end),

@@ -9,16 +9,16 @@ use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
 /// Sort key of a token in refresh order: the log index of its last refresh or its login, and its key.
-type Place = (u64, TokenKey);
+type RefreshOrderKey = (u64, TokenKey);
 
 /// All live simple tokens. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TokenTable {
     by_key: OrdMap<TokenKey, TokenRecord>,
     /// All tokens, least recently refreshed first. Derived from `by_key`.
-    by_refresh: OrdSet<Place>,
+    by_refresh: OrdSet<RefreshOrderKey>,
     /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens has no entry.
-    by_user: OrdMap<UserName, OrdSet<Place>>,
+    by_user: OrdMap<UserName, OrdSet<RefreshOrderKey>>,
 }
 
 impl TokenTable {
@@ -50,7 +50,7 @@ impl TokenTable {
     }
 
     /// Returns the number of live tokens.
-    pub(super) fn live(&self) -> u64 {
+    pub(super) fn live_count(&self) -> u64 {
         self.by_key.len() as u64
     }
 
@@ -65,18 +65,18 @@ impl TokenTable {
     }
 
     /// Planted bug: returns the most recently refreshed token of `user`, to be evicted in place of the oldest.
-    pub(super) fn newest_of(&self, user: &UserName) -> Option<TokenKey> {
+    pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
 
     /// Adds a token. Its key must be new, which holds because the key contains the log index of the login.
     pub(super) fn insert(&mut self, key: TokenKey, record: TokenRecord) {
-        let place = (record.refresh_index, key);
-        self.by_refresh.insert(place);
+        let order_key = (record.refresh_index, key);
+        self.by_refresh.insert(order_key);
         self.by_user
             .entry(record.user.clone())
             .or_default()
-            .insert(place);
+            .insert(order_key);
         let replaced = self.by_key.insert(key, record);
         assert!(replaced.is_none(), "one log entry makes one token");
     }
@@ -94,13 +94,13 @@ impl TokenTable {
     /// Removes a token and returns its record.
     pub(super) fn remove(&mut self, key: &TokenKey) -> Option<TokenRecord> {
         let record = self.by_key.remove(key)?;
-        let place = (record.refresh_index, *key);
-        self.by_refresh.remove(&place);
+        let order_key = (record.refresh_index, *key);
+        self.by_refresh.remove(&order_key);
         let held = self
             .by_user
             .get_mut(&record.user)
             .expect("a token is known under its user's name");
-        held.remove(&place);
+        held.remove(&order_key);
         if held.is_empty() {
             self.by_user.remove(&record.user);
         }
@@ -109,19 +109,24 @@ impl TokenTable {
 
     /// Removes all tokens of `user` and returns their keys, least recently refreshed first.
     pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<TokenKey> {
-        let places: Vec<Place> = self.by_user.remove(user).into_iter().flatten().collect();
-        for place in &places {
-            self.by_refresh.remove(place);
-            self.by_key.remove(&place.1);
+        let order_keys: Vec<RefreshOrderKey> =
+            self.by_user.remove(user).into_iter().flatten().collect();
+        for order_key in &order_keys {
+            self.by_refresh.remove(order_key);
+            self.by_key.remove(&order_key.1);
         }
-        places.into_iter().map(|(_, key)| key).collect()
+        order_keys.into_iter().map(|(_, key)| key).collect()
     }
 
     /// Planted bug: moves the tokens of `user` to `epoch`, which keeps them valid. Returns the updated records.
-    pub(super) fn rebind(&mut self, user: &UserName, epoch: u64) -> Vec<(TokenKey, TokenRecord)> {
-        let places = self.by_user.get(user).into_iter().flatten();
+    pub(super) fn planted_move_to_epoch(
+        &mut self,
+        user: &UserName,
+        epoch: u64,
+    ) -> Vec<(TokenKey, TokenRecord)> {
+        let order_keys = self.by_user.get(user).into_iter().flatten();
         let mut rebound = Vec::new();
-        for (_, key) in places {
+        for (_, key) in order_keys {
             if let Some(record) = self.by_key.get_mut(key) {
                 record.epoch = epoch;
                 rebound.push((*key, record.clone()));

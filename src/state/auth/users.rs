@@ -2,7 +2,7 @@
 //! authorised.
 
 use super::super::command::UserAdd;
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, Write};
 use super::super::password::PasswordHash;
@@ -18,7 +18,7 @@ impl AuthStore {
     pub(in crate::state) fn user_add(
         &mut self,
         add: UserAdd,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let UserAdd {
             name,
@@ -38,11 +38,11 @@ impl AuthStore {
                 password
             },
             no_password,
-            created_revision: self.revise(effects),
+            created_revision: self.bump_revision(effects),
             ..UserRecord::default()
         };
         if planted(Bug::CredentialChangeKeepsTokensB) {
-            self.keep_tokens(&name, user.created_revision, effects);
+            self.planted_keep_tokens(&name, user.created_revision, effects);
         }
         self.set_user(name, Some(user), effects);
         Ok(())
@@ -56,13 +56,13 @@ impl AuthStore {
     pub(in crate::state) fn user_delete(
         &mut self,
         name: UserName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if self.enabled && name.as_str() == ROOT && !planted(Bug::RootUnprotected) {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         self.user(&name)?;
-        self.revise(effects);
+        self.bump_revision(effects);
         if !planted(Bug::CredentialChangeKeepsTokensB) {
             self.drop_tokens(&name, effects);
         }
@@ -79,15 +79,15 @@ impl AuthStore {
         &mut self,
         name: UserName,
         password: PasswordHash,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let mut user = self.user(&name)?.clone();
         if !user.no_password {
             user.password = password;
         }
-        user.password_revision = self.revise(effects);
+        user.password_revision = self.bump_revision(effects);
         if planted(Bug::CredentialChangeKeepsTokensA) {
-            self.keep_tokens(&name, user.password_revision, effects);
+            self.planted_keep_tokens(&name, user.password_revision, effects);
         } else {
             self.drop_tokens(&name, effects);
         }
@@ -104,14 +104,14 @@ impl AuthStore {
         &mut self,
         name: UserName,
         role: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let mut user = self.user(&name)?.clone();
         if role.as_str() != ROOT && !self.roles.contains_key(&role) {
             return Err(ApplyError::RoleNotFound);
         }
         if user.roles.insert(role) {
-            self.revise(effects);
+            self.bump_revision(effects);
             self.set_user(name, Some(user), effects);
         }
         Ok(())
@@ -127,7 +127,7 @@ impl AuthStore {
         &mut self,
         name: UserName,
         role: &RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let is_last_admin = name.as_str() == ROOT && role.as_str() == ROOT;
         if self.enabled && is_last_admin && !planted(Bug::RootUnprotected) {
@@ -137,7 +137,7 @@ impl AuthStore {
         if !user.roles.remove(role) {
             return Err(ApplyError::RoleNotGranted);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         self.set_user(name, Some(user), effects);
         Ok(())
     }
@@ -148,14 +148,19 @@ impl AuthStore {
     }
 
     /// Planted bug: keeps a user's tokens valid in the new `epoch` instead of revoking them.
-    pub(super) fn keep_tokens(&mut self, name: &UserName, epoch: u64, effects: &mut Effects) {
-        let kept = self.tokens.rebind(name, epoch).into_iter();
+    pub(super) fn planted_keep_tokens(
+        &mut self,
+        name: &UserName,
+        epoch: u64,
+        effects: &mut ApplyEffects,
+    ) {
+        let kept = self.tokens.planted_move_to_epoch(name, epoch).into_iter();
         effects
             .writes
             .extend(kept.map(|(key, record)| Write::Token(key, Some(record))));
     }
 
-    fn drop_tokens(&mut self, name: &UserName, effects: &mut Effects) {
+    fn drop_tokens(&mut self, name: &UserName, effects: &mut ApplyEffects) {
         let dropped = self.tokens.remove_user(name);
         effects
             .writes

@@ -1,7 +1,7 @@
 //! Applies a compaction entry, after which older revisions can no longer be read. The obsolete versions stay in the
-//! index and the store until a [`Sweep`](super::Sweep) removes them.
+//! index and the store until a [`CompactionSweep`](super::CompactionSweep) removes them.
 
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, Write};
 use super::super::version::Version;
 use super::index::KvIndex;
@@ -17,7 +17,7 @@ pub(in crate::state) fn compact(
     index: &mut KvIndex,
     revision: i64,
     cluster: Version,
-    effects: &mut Effects,
+    effects: &mut ApplyEffects,
 ) -> Result<(), ApplyError> {
     if revision <= index.compact_revision {
         return Err(ApplyError::Compacted);
@@ -37,8 +37,10 @@ pub(in crate::state) fn compact(
     } else {
         revision
     };
-    let gone = index.forget_before(revision, last);
-    effects.writes.extend(gone.into_iter().map(Write::KvGone));
+    let removed = index.compact_in_one_step(revision, last);
+    effects
+        .writes
+        .extend(removed.into_iter().map(Write::KvGone));
     Ok(())
 }
 
@@ -50,7 +52,7 @@ mod tests {
 
     /// Starts with a put at revision 2 and its deletion at 3, and compacts at 3 and then at 4. Returns the revisions
     /// that remain after each compaction.
-    fn left(cluster: Version) -> [Vec<i64>; 2] {
+    fn remaining_revisions(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {
                 key: "a".into(),
@@ -61,20 +63,20 @@ mod tests {
         });
         let mut index = KvIndex::restore(4, -1, Leases::default(), records.into());
         [3, 4].map(|revision| {
-            compact(&mut index, revision, cluster, &mut Effects::default()).unwrap();
+            compact(&mut index, revision, cluster, &mut ApplyEffects::default()).unwrap();
             index.records().keys().map(|at| at.main).collect()
         })
     }
 
     #[test]
-    fn a_deletion_at_the_compacted_revision_stays_until_the_next_compaction() {
+    fn tombstone_at_compacted_revision_stays_until_the_next_compaction() {
         for cluster in [Version::V0_3, Version::CURRENT] {
-            assert_eq!(left(cluster), [vec![3], vec![]]);
+            assert_eq!(remaining_revisions(cluster), [vec![3], vec![]]);
         }
     }
 
     #[test]
-    fn a_cluster_with_older_members_removes_what_they_remove() {
-        assert!(left(Version::V0_2)[0].is_empty());
+    fn cluster_version_0_2_removes_tombstone_at_compacted_revision() {
+        assert!(remaining_revisions(Version::V0_2)[0].is_empty());
     }
 }

@@ -27,7 +27,7 @@ fn holds(kv: &KvIndex, compare: &Compare, values: &dyn Values) -> Result<bool, V
         return Ok(holds_for_absent(compare));
     }
     for meta in metas {
-        if !related(compare.relation, ordering(&compare.operand, meta, values)?) {
+        if !satisfies(compare.relation, ordering(&compare.operand, meta, values)?) {
             return Ok(false);
         }
     }
@@ -41,7 +41,7 @@ fn holds_for_absent(compare: &Compare) -> bool {
         Operand::Version(operand)
         | Operand::Create(operand)
         | Operand::Mod(operand)
-        | Operand::Lease(operand) => related(compare.relation, 0.cmp(&operand)),
+        | Operand::Lease(operand) => satisfies(compare.relation, 0.cmp(&operand)),
         Operand::Value(_) => false,
     }
 }
@@ -56,7 +56,7 @@ fn ordering(operand: &Operand, meta: KeyMeta, values: &dyn Values) -> Result<Ord
     })
 }
 
-fn related(relation: Relation, ordering: Ordering) -> bool {
+fn satisfies(relation: Relation, ordering: Ordering) -> bool {
     match relation {
         Relation::Equal => ordering.is_eq(),
         Relation::NotEqual => ordering.is_ne(),

@@ -4,8 +4,8 @@
 use super::super::command::RawRange;
 use super::super::lease::Leases;
 use super::super::record::{KvRecord, KvRevision};
-use super::tree::Tree;
-use super::version::{KeyMeta, Latest, Superseded, Version};
+use super::tree::KeyTree;
+use super::version::{KeyMeta, KeyVersion, LatestVersion, SupersededVersion};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -41,11 +41,11 @@ pub(in crate::state) struct KvIndex {
     /// Live leases, with the keys attached to them.
     pub(in crate::state) leases: Leases,
     /// The latest version of every key, including tombstones.
-    pub(super) newest: Tree,
+    pub(super) newest: KeyTree,
     /// All superseded versions, by key id and revision.
-    pub(super) older: OrdMap<(u64, KvRevision), Superseded>,
+    pub(super) older: OrdMap<(u64, KvRevision), SupersededVersion>,
     /// The next unused key id.
-    ids: u64,
+    next_key_id: u64,
     /// Number of obsolete tombstones that have moved to `older` because their key was created again.
     pub(super) moved_tombstones: u64,
 }
@@ -53,8 +53,8 @@ pub(in crate::state) struct KvIndex {
 /// Key ids are not compared, because they depend on when a member started.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
-        let small = |index: &KvIndex| (index.revision, index.compact_revision);
-        small(self) == small(other)
+        let revisions = |index: &KvIndex| (index.revision, index.compact_revision);
+        revisions(self) == revisions(other)
             && self.leases == other.leases
             && self.records() == other.records()
     }
@@ -72,9 +72,9 @@ impl KvIndex {
             revision,
             compact_revision,
             leases,
-            newest: Tree::default(),
+            newest: KeyTree::default(),
             older: OrdMap::new(),
-            ids: 0,
+            next_key_id: 0,
             moved_tombstones: 0,
         };
         // Sorted keys let the bulk load fill one leaf after another. The sort is stable, so the versions of a key stay
@@ -85,30 +85,30 @@ impl KvIndex {
             .collect();
         sorted.sort_by_key(|(key, ..)| *key);
         let newest = sorted.chunk_by(|a, b| a.0 == b.0).map(|versions| {
-            let id = index.ids;
-            index.ids += 1;
+            let id = index.next_key_id;
+            index.next_key_id += 1;
             for ((_, at, record), (_, next, _)) in versions.iter().zip(&versions[1..]) {
-                let (version, until) = (Version::of(record), next.main);
+                let (version, until) = (KeyVersion::of(record), next.main);
                 index
                     .older
-                    .insert((id, **at), Superseded { version, until });
+                    .insert((id, **at), SupersededVersion { version, until });
             }
             let (key, &at, record) = versions[versions.len() - 1];
-            let version = Version::of(record);
+            let version = KeyVersion::of(record);
             if version.lease != 0 {
                 index
                     .leases
                     .attach(&Bytes::copy_from_slice(key), 0, version.lease);
             }
-            (key, Latest { id, at, version })
+            (key, LatestVersion { id, at, version })
         });
-        index.newest = Tree::from_sorted(newest);
+        index.newest = KeyTree::from_sorted(newest);
         index
     }
 
     /// Returns the number of live keys.
     pub(in crate::state) fn key_count(&self) -> usize {
-        self.newest.live()
+        self.newest.live_count()
     }
 
     /// Returns the records in revision order, without values. Obsolete versions are omitted, so that the result does
@@ -132,10 +132,12 @@ impl KvIndex {
 
     /// Adds one version of a key to the index. Versions must be added in revision order.
     pub(in crate::state) fn record(&mut self, at: KvRevision, record: &KvRecord) {
-        let version = Version::of(record);
-        let id = self.ids;
-        let previous = self.newest.insert(&record.key, Latest { id, at, version });
-        if let Some(Latest {
+        let version = KeyVersion::of(record);
+        let id = self.next_key_id;
+        let previous = self
+            .newest
+            .insert(&record.key, LatestVersion { id, at, version });
+        if let Some(LatestVersion {
             id,
             at: old,
             version,
@@ -144,9 +146,10 @@ impl KvIndex {
             let until = at.main;
             self.moved_tombstones +=
                 u64::from(version.tombstone && old.main < self.compact_revision);
-            self.older.insert((id, old), Superseded { version, until });
+            self.older
+                .insert((id, old), SupersededVersion { version, until });
         } else {
-            self.ids += 1;
+            self.next_key_id += 1;
         }
         // A tombstone has no lease.
         let lease_before = previous.map_or(0, |latest| latest.version.lease);
@@ -160,17 +163,24 @@ impl KvIndex {
     /// Compacts the index to `revision` in one step, and returns the removed versions in revision order. For each key,
     /// it removes the versions before the one that is current at `revision`, and that one too if it is a tombstone.
     /// Versions newer than `last` are kept.
-    pub(in crate::state) fn forget_before(&mut self, revision: i64, last: i64) -> Vec<KvRevision> {
+    pub(in crate::state) fn compact_in_one_step(
+        &mut self,
+        revision: i64,
+        last: i64,
+    ) -> Vec<KvRevision> {
         let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
-        let is_gone = |at: &KvRevision, old: &Superseded| {
+        let is_obsolete = |at: &KvRevision, old: &SupersededVersion| {
             at.main <= last && (old.until <= replaced || old.version.tombstone)
         };
-        let older = self.older.iter().filter(|((_, at), old)| is_gone(at, old));
-        let older: Vec<(u64, KvRevision)> = older.map(|(place, _)| *place).collect();
-        for place in &older {
-            self.older.remove(place);
+        let older = self
+            .older
+            .iter()
+            .filter(|((_, at), old)| is_obsolete(at, old));
+        let older: Vec<(u64, KvRevision)> = older.map(|(position, _)| *position).collect();
+        for position in &older {
+            self.older.remove(position);
         }
-        let newest = self.newest.gone_before(last);
+        let newest = self.newest.tombstones_up_to(last);
         for (key, _) in &newest {
             self.newest.remove(key);
         }
@@ -206,7 +216,7 @@ impl KvIndex {
         if interval.is_empty() {
             return;
         }
-        let see = |key: &[u8], latest: &Latest| match self.alive_at(latest, read) {
+        let see = |key: &[u8], latest: &LatestVersion| match self.alive_at(latest, read) {
             Some(meta) => visit(key, meta),
             None => ControlFlow::Continue(()),
         };
@@ -220,12 +230,12 @@ impl KvIndex {
         if interval.is_empty() {
             return 0;
         }
-        let was_alive = |latest: &Latest| self.alive_at(latest, read).is_some();
+        let was_alive = |latest: &LatestVersion| self.alive_at(latest, read).is_some();
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
     /// Returns the version of a key that is visible at `read`, or `None` if the key did not exist then.
-    fn alive_at(&self, latest: &Latest, read: ReadAt) -> Option<KeyMeta> {
+    fn alive_at(&self, latest: &LatestVersion, read: ReadAt) -> Option<KeyMeta> {
         let last = read.last();
         if latest.at.main <= last {
             return latest.version.live(latest.at);

@@ -2,7 +2,7 @@
 //! count covers the whole range, regardless of filters and limit.
 
 use super::super::command::{Range, SortOrder, SortTarget};
-use super::super::outcome::{ApplyError, Found, KeyValue};
+use super::super::outcome::{ApplyError, KeyValue, RangeResult};
 use super::super::values::{ReadError, ValueError, Values};
 use super::index::{KvIndex, ReadAt};
 use super::version::KeyMeta;
@@ -19,7 +19,7 @@ pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
     values: &dyn Values,
-) -> Result<Found, ReadError> {
+) -> Result<RangeResult, ReadError> {
     match read_at(range) {
         ReadAt::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
@@ -62,7 +62,7 @@ pub(super) fn select(
     range: &Range,
     read: ReadAt,
     values: &dyn Values,
-) -> Result<Found, ValueError> {
+) -> Result<RangeResult, ValueError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
     // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
     let in_key_order = range.sort.is_none() && !is_filtered(range);
@@ -70,22 +70,22 @@ pub(super) fn select(
         .filter(|_| in_key_order)
         .map_or(usize::MAX, |limit| limit.saturating_add(1));
     if range.count_only {
-        return Ok(Found {
+        return Ok(RangeResult {
             kvs: Vec::new(),
             more: false,
-            count: counted(kv.count(&range.range, read)),
+            count: count_as_i64(kv.count(&range.range, read)),
         });
     }
-    let (mut seen, mut broke_off) = (0, false);
-    let mut kept: Vec<Selected> = Vec::new();
+    let (mut seen, mut stopped_early) = (0, false);
+    let mut kept: Vec<SelectedKey> = Vec::new();
     kv.visit(&range.range, read, |key, meta| {
         if kept.len() == kept_max {
-            broke_off = true;
+            stopped_early = true;
             return ControlFlow::Break(());
         }
         seen += 1;
-        if passes(range, meta) {
-            kept.push(Selected {
+        if passes_filters(range, meta) {
+            kept.push(SelectedKey {
                 key: Bytes::copy_from_slice(key),
                 meta,
                 value: None,
@@ -93,7 +93,7 @@ pub(super) fn select(
         }
         ControlFlow::Continue(())
     });
-    let count = counted(if broke_off {
+    let count = count_as_i64(if stopped_early {
         kv.count(&range.range, read)
     } else {
         seen
@@ -104,23 +104,23 @@ pub(super) fn select(
                 selected.value = Some(values.value(selected.meta.at)?);
             }
         }
-        kept.sort_by(|a, b| directed(order, compare(target, a, b)));
+        kept.sort_by(|a, b| apply_order(order, compare(target, a, b)));
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
-    let answer = |Selected { key, meta, value }| match value {
+    let to_key_value = |SelectedKey { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),
         None => Ok(key_value(key, meta, values.value(meta.at)?)),
     };
     let kvs = kept
         .into_iter()
-        .map(answer)
+        .map(to_key_value)
         .collect::<Result<_, ValueError>>()?;
-    Ok(Found { kvs, more, count })
+    Ok(RangeResult { kvs, more, count })
 }
 
-fn counted(keys: usize) -> i64 {
+fn count_as_i64(keys: usize) -> i64 {
     i64::try_from(keys).expect("keys fit in memory")
 }
 
@@ -143,7 +143,7 @@ pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
 }
 
 /// A key selected by a range read. Its value is loaded only when it is needed.
-struct Selected {
+struct SelectedKey {
     key: Bytes,
     meta: KeyMeta,
     value: Option<Bytes>,
@@ -153,14 +153,14 @@ fn is_filtered(range: &Range) -> bool {
     range.mod_revision != (0, 0) || range.create_revision != (0, 0)
 }
 
-fn passes(range: &Range, meta: KeyMeta) -> bool {
+fn passes_filters(range: &Range, meta: KeyMeta) -> bool {
     let within = |(lowest, highest): (i64, i64), revision: i64| {
         (lowest == 0 || revision >= lowest) && (highest == 0 || revision <= highest)
     };
     within(range.mod_revision, meta.at.main) && within(range.create_revision, meta.create_revision)
 }
 
-fn compare(target: SortTarget, a: &Selected, b: &Selected) -> Ordering {
+fn compare(target: SortTarget, a: &SelectedKey, b: &SelectedKey) -> Ordering {
     match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.meta.version.cmp(&b.meta.version),
@@ -170,7 +170,7 @@ fn compare(target: SortTarget, a: &Selected, b: &Selected) -> Ordering {
     }
 }
 
-fn directed(order: SortOrder, ordering: Ordering) -> Ordering {
+fn apply_order(order: SortOrder, ordering: Ordering) -> Ordering {
     match order {
         SortOrder::Ascend => ordering,
         SortOrder::Descend => ordering.reverse(),
@@ -183,9 +183,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     /// A store that fails every read.
-    struct Broken;
+    struct FailingStore;
 
-    impl Values for Broken {
+    impl Values for FailingStore {
         fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
             Err(ValueError {
                 at,
@@ -215,7 +215,7 @@ mod tests {
         })
     }
 
-    fn keys_at(state: &State, revision: i64) -> Result<Found, ReadError> {
+    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, ReadError> {
         let range = RawRange {
             key: "a".into(),
             range_end: Bytes::new(),
@@ -226,11 +226,11 @@ mod tests {
             keys_only: true,
             ..Range::default()
         };
-        state.range(&Caller::ANONYMOUS, &range, &Broken)
+        state.range(&Caller::ANONYMOUS, &range, &FailingStore)
     }
 
     #[test]
-    fn compacted_revisions_are_refused() {
+    fn reads_at_compacted_or_future_revisions_are_rejected() {
         let state = compacted();
         assert_eq!(
             keys_at(&state, 2),
@@ -243,17 +243,17 @@ mod tests {
             Err(ReadError::Refused(ApplyError::FutureRevision))
         );
         assert_eq!(
-            state.kv_hash(2, &Broken),
+            state.kv_hash(2, &FailingStore),
             Err(ReadError::Refused(ApplyError::Compacted))
         );
         assert_eq!(
-            state.kv_hash(5, &Broken),
+            state.kv_hash(5, &FailingStore),
             Err(ReadError::Refused(ApplyError::FutureRevision))
         );
     }
 
     #[test]
-    fn a_store_that_fails_is_told_apart_from_a_refusal() {
+    fn store_failure_is_reported_as_a_value_error_not_a_rejection() {
         let mut state = compacted();
         let broken = |main| ValueError {
             at: KvRevision { main, sub: 0 },
@@ -266,9 +266,12 @@ mod tests {
             },
             ..Range::default()
         };
-        let read = state.range(&Caller::ANONYMOUS, &range, &Broken);
+        let read = state.range(&Caller::ANONYMOUS, &range, &FailingStore);
         assert_eq!(read, Err(ReadError::Value(broken(4))));
-        assert_eq!(state.kv_hash(3, &Broken), Err(ReadError::Value(broken(2))));
+        assert_eq!(
+            state.kv_hash(3, &FailingStore),
+            Err(ReadError::Value(broken(2)))
+        );
         let put = Put {
             key: "a".into(),
             prev_kv: true,
@@ -279,11 +282,14 @@ mod tests {
             caller: Caller::ANONYMOUS,
             op: Op::Put(put),
         };
-        assert_eq!(state.apply(1, 1, Some(command), &Broken), Err(broken(4)));
+        assert_eq!(
+            state.apply(1, 1, Some(command), &FailingStore),
+            Err(broken(4))
+        );
     }
 
     #[test]
-    fn keys_alone_need_no_value() {
+    fn keys_only_read_does_not_load_values() {
         let found = keys_at(&compacted(), 0).unwrap();
         assert_eq!((found.count, found.kvs.len()), (1, 1));
         assert!(found.kvs[0].value.is_empty());

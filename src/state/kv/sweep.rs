@@ -10,16 +10,16 @@ use std::ops::{Bound, ControlFlow};
 
 /// Progress of one pass that removes compacted versions from the index.
 #[derive(Debug)]
-pub(crate) struct Sweep {
+pub(crate) struct CompactionSweep {
     /// Compacted revision that this sweep was started for. A later compaction needs another sweep.
     revision: i64,
     /// Value of [`KvIndex::moved_tombstones`] when the sweep started.
     moved_tombstones: u64,
-    position: Position,
+    position: SweepPosition,
 }
 
 #[derive(Debug)]
-enum Position {
+enum SweepPosition {
     /// Scanning the superseded versions, from this one on.
     Older(Bound<(u64, KvRevision)>),
     /// Scanning the latest versions, from this key on.
@@ -29,12 +29,12 @@ enum Position {
     Done,
 }
 
-impl Sweep {
-    pub(in crate::state) fn new(index: &KvIndex) -> Sweep {
-        Sweep {
+impl CompactionSweep {
+    pub(in crate::state) fn new(index: &KvIndex) -> CompactionSweep {
+        CompactionSweep {
             revision: index.compact_revision,
             moved_tombstones: index.moved_tombstones,
-            position: Position::Older(Bound::Unbounded),
+            position: SweepPosition::Older(Bound::Unbounded),
         }
     }
 
@@ -43,9 +43,9 @@ impl Sweep {
         self.revision
     }
 
-    /// Whether all versions that were obsolete at [`Sweep::revision`] have been removed from the index.
+    /// Whether all versions that were obsolete at [`CompactionSweep::revision`] have been removed from the index.
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self.position, Position::Done)
+        matches!(self.position, SweepPosition::Done)
     }
 
     /// Examines at most `budget` versions, decrementing it for each, and returns the versions that were removed.
@@ -57,20 +57,22 @@ impl Sweep {
         let mut removed = Vec::new();
         while *budget > 0 {
             self.position = match &self.position {
-                Position::Older(from) => self
+                SweepPosition::Older(from) => self
                     .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(Position::Newest(Vec::new()), Position::Older),
-                Position::Newest(from) => {
+                    .map_or(SweepPosition::Newest(Vec::new()), SweepPosition::Older),
+                SweepPosition::Newest(from) => {
                     match self.sweep_newest(index, from, budget, &mut removed) {
-                        Some(next) => Position::Newest(next),
-                        None if index.moved_tombstones == self.moved_tombstones => Position::Done,
-                        None => Position::Moved(Bound::Unbounded),
+                        Some(next) => SweepPosition::Newest(next),
+                        None if index.moved_tombstones == self.moved_tombstones => {
+                            SweepPosition::Done
+                        }
+                        None => SweepPosition::Moved(Bound::Unbounded),
                     }
                 }
-                Position::Moved(from) => self
+                SweepPosition::Moved(from) => self
                     .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(Position::Done, Position::Moved),
-                Position::Done => break,
+                    .map_or(SweepPosition::Done, SweepPosition::Moved),
+                SweepPosition::Done => break,
             };
         }
         removed
@@ -86,19 +88,19 @@ impl Sweep {
     ) -> Option<Bound<(u64, KvRevision)>> {
         let mut obsolete = Vec::new();
         let mut next = None;
-        for (place, old) in index.older.range((from, Bound::Unbounded)) {
+        for (position, old) in index.older.range((from, Bound::Unbounded)) {
             if *budget == 0 {
-                next = Some(Bound::Included(*place));
+                next = Some(Bound::Included(*position));
                 break;
             }
             *budget -= 1;
-            if old.is_obsolete(place.1, self.revision) {
-                obsolete.push(*place);
+            if old.is_obsolete(position.1, self.revision) {
+                obsolete.push(*position);
             }
         }
-        for place in obsolete {
-            index.older.remove(&place);
-            removed.push(place.1);
+        for position in obsolete {
+            index.older.remove(&position);
+            removed.push(position.1);
         }
         next
     }

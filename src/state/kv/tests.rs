@@ -1,7 +1,7 @@
 //! Model-based tests that compare the key index with a linear scan over a list of all versions.
 
 use super::index::ReadAt;
-use super::{KvIndex, Sweep};
+use super::{CompactionSweep, KvIndex};
 use crate::state::command::RawRange;
 use crate::state::lease::Leases;
 use crate::state::record::{KvRecord, KvRevision};
@@ -15,15 +15,15 @@ use std::ops::ControlFlow;
 const KEYS: u32 = 6_000;
 const REVISIONS: i64 = 20_000;
 
-struct Model {
+struct IndexModel {
     random: TestRng,
     index: KvIndex,
     versions: BTreeMap<KvRevision, KvRecord>,
 }
 
-impl Model {
-    fn new(seed: u8) -> Model {
-        Model {
+impl IndexModel {
+    fn new(seed: u8) -> IndexModel {
+        IndexModel {
             random: TestRng::from_seed(RngAlgorithm::XorShift, &[seed; 16]),
             index: KvIndex::restore(1, -1, Leases::default(), BTreeMap::new()),
             versions: BTreeMap::new(),
@@ -60,7 +60,7 @@ impl Model {
                 newest.insert(record.key.clone(), (at.main, record.tombstone));
             }
         }
-        let live = newest.into_iter().filter(|(_, (_, gone))| !gone);
+        let live = newest.into_iter().filter(|(_, (_, tombstone))| !tombstone);
         live.map(|(key, (at, _))| (key, at)).collect()
     }
 
@@ -109,7 +109,7 @@ impl Model {
         let revision = self
             .random
             .random_range(self.index.compact_revision.max(1)..=self.index.revision);
-        let gone = self.index.forget_before(revision, revision);
+        let removed = self.index.compact_in_one_step(revision, revision);
         let mut last: BTreeMap<Bytes, KvRevision> = BTreeMap::new();
         let mut expected = Vec::new();
         for (at, record) in self.versions.range(
@@ -123,17 +123,17 @@ impl Model {
         let is_tombstone = |at: &KvRevision| self.versions[at].tombstone;
         expected.extend(last.into_values().filter(is_tombstone));
         expected.sort_unstable();
-        assert_eq!(gone, expected);
-        for at in gone {
+        assert_eq!(removed, expected);
+        for at in removed {
             self.versions.remove(&at);
         }
     }
 }
 
 #[test]
-fn it_agrees_with_a_list_of_all_versions() {
+fn index_matches_a_linear_scan_of_all_versions() {
     for seed in 1..4 {
-        let mut model = Model::new(seed);
+        let mut model = IndexModel::new(seed);
         for revision in 0..REVISIONS {
             // The first half mostly creates keys, and the second half mostly deletes them.
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
@@ -156,10 +156,10 @@ fn it_agrees_with_a_list_of_all_versions() {
 }
 
 #[test]
-fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
+fn sweep_amid_writes_and_restarts_removes_exactly_the_obsolete_versions() {
     const BUDGET: usize = 40;
-    let mut model = Model::new(1);
-    let write = |model: &mut Model, count| {
+    let mut model = IndexModel::new(1);
+    let write = |model: &mut IndexModel, count| {
         for _ in 0..count {
             let tombstone = model.random.random_bool(0.5);
             model.write(tombstone);
@@ -169,7 +169,7 @@ fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
         write(&mut model, 6_000);
         let revision = model.index.revision - 500;
         model.index.compact_revision = revision;
-        let mut sweep = Sweep::new(&model.index);
+        let mut sweep = CompactionSweep::new(&model.index);
         let mut steps = 0;
         while !sweep.is_done() {
             let removed = sweep.step(&mut model.index, &mut BUDGET.clone());
@@ -184,33 +184,37 @@ fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
             }
             if restart_at == Some(steps) {
                 model.restart();
-                sweep = Sweep::new(&model.index);
+                sweep = CompactionSweep::new(&model.index);
             }
         }
         assert_eq!(model.index.records(), model.versions);
-        let missed = model.index.clone().forget_before(revision, revision - 1);
+        let missed = model
+            .index
+            .clone()
+            .compact_in_one_step(revision, revision - 1);
         assert_eq!(missed, []);
     }
 }
 
 #[test]
-fn a_sweep_leaves_what_a_compaction_in_one_step_leaves() {
-    let mut model = Model::new(2);
+fn sweep_and_one_step_compaction_give_the_same_index() {
+    let mut model = IndexModel::new(2);
     for number in 0..10_000 {
         model.write(number % 3 == 0);
     }
     let mut at_once = model.index.clone();
-    let expected = at_once.forget_before(9_000, 8_999);
+    let expected = at_once.compact_in_one_step(9_000, 8_999);
     model.index.compact_revision = 9_000;
     assert!(model.index == at_once, "equal before the sweep");
-    let mut removed = Sweep::new(&model.index).step(&mut model.index, &mut usize::MAX.clone());
+    let mut removed =
+        CompactionSweep::new(&model.index).step(&mut model.index, &mut usize::MAX.clone());
     removed.sort_unstable();
     assert_eq!(removed, expected);
     assert!(model.index == at_once, "equal after the sweep");
 }
 
 #[test]
-fn keys_that_are_longer_than_a_node_are_restored() {
+fn keys_longer_than_the_node_size_limit_are_restored() {
     let record = |main: i64| {
         let key = format!("{main:020000}").into();
         (

@@ -4,13 +4,13 @@
 //! rejected halfway.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
-use super::super::effects::Effects;
-use super::super::outcome::{ApplyError, Deleted, KeyValue, TxnOpResponse, TxnResponse};
+use super::super::effects::ApplyEffects;
+use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
 use super::super::values::{ReadError, ValueError, Values};
 use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
-use super::writer::Writer;
+use super::writer::KvWriter;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
@@ -23,11 +23,11 @@ pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
     values: &dyn Values,
-    effects: &mut Effects,
+    effects: &mut ApplyEffects,
 ) -> Result<Option<KeyValue>, ReadError> {
     check_lease(kv, &put)?;
     check_present(kv, &put)?;
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     let previous = writer.put(put)?;
     writer.finish();
     Ok(previous)
@@ -41,13 +41,13 @@ pub(in crate::state) fn revoke_lease(
     kv: &mut KvIndex,
     id: i64,
     values: &dyn Values,
-    effects: &mut Effects,
+    effects: &mut ApplyEffects,
 ) -> Result<(), ApplyError> {
     if kv.leases.get(id).is_none() {
         return Err(ApplyError::LeaseNotFound);
     }
     let keys: Vec<Bytes> = kv.leases.keys(id).cloned().collect();
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     for key in keys {
         writer.delete(key);
     }
@@ -61,9 +61,9 @@ pub(in crate::state) fn delete_range(
     kv: &mut KvIndex,
     delete: &DeleteRange,
     values: &dyn Values,
-    effects: &mut Effects,
-) -> Result<Deleted, ValueError> {
-    let mut writer = Writer::new(kv, values, effects);
+    effects: &mut ApplyEffects,
+) -> Result<DeleteResult, ValueError> {
+    let mut writer = KvWriter::new(kv, values, effects);
     let deleted = writer.delete_range(delete)?;
     writer.finish();
     Ok(deleted)
@@ -79,13 +79,13 @@ pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
     values: &dyn Values,
-    effects: &mut Effects,
+    effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, ReadError> {
     let txn = planted_ignore_compaction(txn, kv);
-    let plan = Plan::new(kv, txn, values)?;
+    let plan = TxnPlan::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     let response = plan.run(&mut writer)?;
     writer.finish();
     Ok(response)
@@ -127,9 +127,15 @@ pub(in crate::state) fn read_txn(
     let succeeded = all_hold(kv, txn, values)?;
     let branch = txn.branch(succeeded);
     for op in branch {
-        check_revision(kv, reading(op))?;
+        check_revision(kv, expect_range(op))?;
     }
-    let read = |op: &TxnOp| Ok(TxnOpResponse::Range(read_range(kv, reading(op), values)?));
+    let read = |op: &TxnOp| {
+        Ok(TxnOpResponse::Range(read_range(
+            kv,
+            expect_range(op),
+            values,
+        )?))
+    };
     let responses = branch.iter().map(read).collect::<Result<_, ReadError>>()?;
     Ok(TxnResponse {
         succeeded,
@@ -157,7 +163,7 @@ impl Txn {
     }
 }
 
-fn reading(op: &TxnOp) -> &Range {
+fn expect_range(op: &TxnOp) -> &Range {
     match op {
         TxnOp::Range(range) => range,
         TxnOp::Put(_) | TxnOp::DeleteRange(_) | TxnOp::Txn(_) => {
@@ -167,31 +173,31 @@ fn reading(op: &TxnOp) -> &Range {
 }
 
 /// The operations that a transaction will run, after its comparisons have been evaluated.
-struct Plan {
+struct TxnPlan {
     succeeded: bool,
-    steps: Vec<Step>,
+    steps: Vec<TxnStep>,
 }
 
-enum Step {
+enum TxnStep {
     Range(Range),
     Put(Put),
     DeleteRange(DeleteRange),
-    Txn(Plan),
+    Txn(TxnPlan),
 }
 
-impl Plan {
-    fn new(kv: &KvIndex, txn: Txn, values: &dyn Values) -> Result<Plan, ValueError> {
+impl TxnPlan {
+    fn new(kv: &KvIndex, txn: Txn, values: &dyn Values) -> Result<TxnPlan, ValueError> {
         let succeeded = all_hold(kv, &txn, values)?;
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {
             Ok(match op {
-                TxnOp::Range(range) => Step::Range(range),
-                TxnOp::Put(put) => Step::Put(put),
-                TxnOp::DeleteRange(delete) => Step::DeleteRange(delete),
-                TxnOp::Txn(txn) => Step::Txn(Plan::new(kv, txn, values)?),
+                TxnOp::Range(range) => TxnStep::Range(range),
+                TxnOp::Put(put) => TxnStep::Put(put),
+                TxnOp::DeleteRange(delete) => TxnStep::DeleteRange(delete),
+                TxnOp::Txn(txn) => TxnStep::Txn(TxnPlan::new(kv, txn, values)?),
             })
         };
-        Ok(Plan {
+        Ok(TxnPlan {
             succeeded,
             steps: ops
                 .into_iter()
@@ -203,12 +209,12 @@ impl Plan {
     fn check_puts(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                Step::Put(put) => {
+                TxnStep::Put(put) => {
                     check_present(kv, put)?;
                     check_lease(kv, put)?;
                 }
-                Step::Txn(plan) => plan.check_puts(kv)?,
-                Step::Range(_) | Step::DeleteRange(_) => {}
+                TxnStep::Txn(plan) => plan.check_puts(kv)?,
+                TxnStep::Range(_) | TxnStep::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -217,23 +223,23 @@ impl Plan {
     fn check_ranges(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                Step::Range(range) => check_revision(kv, range)?,
-                Step::Txn(plan) => plan.check_ranges(kv)?,
-                Step::Put(_) | Step::DeleteRange(_) => {}
+                TxnStep::Range(range) => check_revision(kv, range)?,
+                TxnStep::Txn(plan) => plan.check_ranges(kv)?,
+                TxnStep::Put(_) | TxnStep::DeleteRange(_) => {}
             }
         }
         Ok(())
     }
 
-    fn run(self, writer: &mut Writer<'_>) -> Result<TxnResponse, ValueError> {
+    fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, ValueError> {
         let run = |step| {
             Ok(match step {
-                Step::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
-                Step::Put(put) => TxnOpResponse::Put(writer.put(put)?),
-                Step::DeleteRange(delete) => {
+                TxnStep::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
+                TxnStep::Put(put) => TxnOpResponse::Put(writer.put(put)?),
+                TxnStep::DeleteRange(delete) => {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
-                Step::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
+                TxnStep::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
             })
         };
         let responses = self

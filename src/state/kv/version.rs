@@ -18,16 +18,16 @@ pub(in crate::state) struct KeyMeta {
 
 /// Metadata of one version of a key, which may be a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Version {
+pub(super) struct KeyVersion {
     pub(super) create_revision: i64,
     pub(super) version: i64,
     pub(super) lease: i64,
     pub(super) tombstone: bool,
 }
 
-impl Version {
-    pub(super) fn of(record: &KvRecord) -> Version {
-        Version {
+impl KeyVersion {
+    pub(super) fn of(record: &KvRecord) -> KeyVersion {
+        KeyVersion {
             create_revision: record.create_revision,
             version: record.version,
             lease: record.lease,
@@ -48,7 +48,7 @@ impl Version {
     }
 
     pub(super) fn live(self, at: KvRevision) -> Option<KeyMeta> {
-        let Version {
+        let KeyVersion {
             create_revision,
             version,
             lease,
@@ -65,14 +65,14 @@ impl Version {
 
 /// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Latest {
+pub(super) struct LatestVersion {
     /// Id of the key, unique within this member's index. The key's superseded versions are indexed by it.
     pub(super) id: u64,
     pub(super) at: KvRevision,
-    pub(super) version: Version,
+    pub(super) version: KeyVersion,
 }
 
-impl Latest {
+impl LatestVersion {
     /// Whether this version is invisible to every read and watch after a compaction to revision `compacted`.
     pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
         self.version.tombstone && self.at.main < compacted
@@ -81,13 +81,13 @@ impl Latest {
 
 /// A version of a key that a newer version has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Superseded {
-    pub(super) version: Version,
+pub(super) struct SupersededVersion {
+    pub(super) version: KeyVersion,
     /// Revision of the version that replaced this one.
     pub(super) until: i64,
 }
 
-impl Superseded {
+impl SupersededVersion {
     /// Whether this version, written at revision `at`, is invisible to every read and watch after a compaction to
     /// revision `compacted`.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {

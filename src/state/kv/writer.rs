@@ -2,8 +2,8 @@
 //! and serves reads of the entry's own writes, which are not in the store yet.
 
 use super::super::command::{DeleteRange, Put, Range};
-use super::super::effects::Effects;
-use super::super::outcome::{Deleted, Event, Found, KeyValue, Write};
+use super::super::effects::ApplyEffects;
+use super::super::outcome::{DeleteResult, Event, KeyValue, RangeResult, Write};
 use super::super::record::{KvRecord, KvRevision};
 use super::super::values::{ValueError, Values};
 use super::index::{KvIndex, ReadAt};
@@ -14,14 +14,14 @@ use bytes::Bytes;
 use std::ops::ControlFlow;
 
 /// Applies the key changes of one entry to the index.
-pub(super) struct Writer<'a> {
+pub(super) struct KvWriter<'a> {
     kv: &'a mut KvIndex,
-    effects: &'a mut Effects,
-    values: Pending<'a>,
+    effects: &'a mut ApplyEffects,
+    values: PendingValues<'a>,
 }
 
 /// Values as seen during an entry: the stored values plus the entry's own writes.
-struct Pending<'a> {
+struct PendingValues<'a> {
     stored: &'a dyn Values,
     /// Main revision that the entry creates.
     main: i64,
@@ -29,7 +29,7 @@ struct Pending<'a> {
     written: Vec<Bytes>,
 }
 
-impl Values for Pending<'_> {
+impl Values for PendingValues<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -43,18 +43,18 @@ impl Values for Pending<'_> {
     }
 }
 
-impl<'a> Writer<'a> {
+impl<'a> KvWriter<'a> {
     /// Starts writing the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
         stored: &'a dyn Values,
-        effects: &'a mut Effects,
-    ) -> Writer<'a> {
+        effects: &'a mut ApplyEffects,
+    ) -> KvWriter<'a> {
         let main = kv.revision + 1;
-        Writer {
+        KvWriter {
             kv,
             effects,
-            values: Pending {
+            values: PendingValues {
                 stored,
                 main,
                 written: Vec::new(),
@@ -70,7 +70,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Reads a range during the entry. The read sees the entry's own changes unless it requests an older revision.
-    pub(super) fn range(&self, range: &Range) -> Result<Found, ValueError> {
+    pub(super) fn range(&self, range: &Range) -> Result<RangeResult, ValueError> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
@@ -90,7 +90,7 @@ impl<'a> Writer<'a> {
             Some(meta) if prev_kv || ignore_value => self.values.value(meta.at)?,
             Some(_) | None => Bytes::new(),
         };
-        let at = self.next();
+        let at = self.next_revision();
         let record = KvRecord {
             key: key.clone(),
             value: if ignore_value {
@@ -120,20 +120,23 @@ impl<'a> Writer<'a> {
             lease,
         };
         let event = Event::Put(key_value(key.clone(), meta, record.value.clone()));
-        self.change(at, record, event);
+        self.record_change(at, record, event);
         Ok(previous
             .filter(|_| prev_kv)
             .map(|meta| key_value(key, meta, previous_value)))
     }
 
     /// Deletes the keys of a range, in key order.
-    pub(super) fn delete_range(&mut self, delete: &DeleteRange) -> Result<Deleted, ValueError> {
+    pub(super) fn delete_range(
+        &mut self,
+        delete: &DeleteRange,
+    ) -> Result<DeleteResult, ValueError> {
         let mut keys = Vec::new();
         self.kv.visit(&delete.range, ReadAt::Newest, |key, meta| {
             keys.push((Bytes::copy_from_slice(key), meta));
             ControlFlow::Continue(())
         });
-        let mut deleted = Deleted::default();
+        let mut deleted = DeleteResult::default();
         for (key, meta) in keys {
             deleted.deleted += 1;
             if delete.prev_kv {
@@ -148,18 +151,18 @@ impl<'a> Writer<'a> {
 
     /// Deletes an existing key.
     pub(super) fn delete(&mut self, key: Bytes) {
-        let at = self.next();
+        let at = self.next_revision();
         let event = Event::Delete(key.clone(), at.main);
         let record = KvRecord {
             key,
             tombstone: true,
             ..KvRecord::default()
         };
-        self.change(at, record, event);
+        self.record_change(at, record, event);
     }
 
     /// Returns the revision and sub-revision of the next change.
-    fn next(&self) -> KvRevision {
+    fn next_revision(&self) -> KvRevision {
         let sub =
             i64::try_from(self.values.written.len()).expect("changes of one entry fit in memory");
         KvRevision {
@@ -168,7 +171,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn change(&mut self, at: KvRevision, record: KvRecord, event: Event) {
+    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: Event) {
         self.kv.record(at, &record);
         self.values.written.push(record.value.clone());
         self.effects.events.push(event);

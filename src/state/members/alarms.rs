@@ -11,7 +11,7 @@ impl Op {
     /// only temporarily.
     pub fn grows(&self) -> bool {
         if let Op::Txn(txn) = self {
-            return puts(txn);
+            return contains_put(txn);
         }
         matches!(self, Op::Put(_) | Op::LeaseGrant(_))
     }
@@ -33,11 +33,11 @@ impl Op {
     }
 }
 
-fn puts(txn: &Txn) -> bool {
+fn contains_put(txn: &Txn) -> bool {
     let mut ops = txn.success.iter().chain(&txn.failure);
     ops.any(|op| match op {
         TxnOp::Put(_) => true,
-        TxnOp::Txn(inner) => puts(inner),
+        TxnOp::Txn(inner) => contains_put(inner),
         TxnOp::Range(_) | TxnOp::DeleteRange(_) => false,
     })
 }
@@ -47,7 +47,7 @@ impl State {
     ///
     /// # Errors
     /// Returns [`ApplyError::Corrupt`] if any member has a corruption alarm.
-    pub fn check_sound(&self) -> Result<(), ApplyError> {
+    pub fn check_not_corrupt(&self) -> Result<(), ApplyError> {
         if self.members.has_alarm(Alarm::Corrupt) {
             return Err(ApplyError::Corrupt);
         }
@@ -61,7 +61,7 @@ impl State {
     /// [`ApplyError::NoSpace`] for an operation that needs space during a space alarm.
     pub(in crate::state) fn check_alarms(&self, op: &Op) -> Result<(), ApplyError> {
         if op.is_data() {
-            self.check_sound()?;
+            self.check_not_corrupt()?;
         }
         // Check the alarm first: there are few members, but a transaction may have many operations.
         if self.members.has_alarm(Alarm::NoSpace) && op.grows() {

@@ -4,7 +4,7 @@
 mod alarms;
 
 use super::command::{Alarm, AlarmChange, MemberAdd, MemberOp, MemberPublish};
-use super::effects::Effects;
+use super::effects::ApplyEffects;
 use super::outcome::{ApplyError, Write};
 use super::record::{MemberRecord, MemberRole};
 use imbl::OrdMap;
@@ -15,11 +15,11 @@ const LEARNERS_MAX: usize = 1;
 
 /// All current and removed members, by id. Clones share structure.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Members(OrdMap<u64, MemberRecord>);
+pub(super) struct MemberTable(OrdMap<u64, MemberRecord>);
 
-impl Members {
-    pub(super) fn restore(records: BTreeMap<u64, MemberRecord>) -> Members {
-        Members(records.into_iter().collect())
+impl MemberTable {
+    pub(super) fn restore(records: BTreeMap<u64, MemberRecord>) -> MemberTable {
+        MemberTable(records.into_iter().collect())
     }
 
     /// Returns the records of all current and removed members.
@@ -55,15 +55,26 @@ impl Members {
     /// Returns [`ApplyError::NotEnoughStarted`], [`ApplyError::MemberNotFound`], [`ApplyError::MemberExists`],
     /// [`ApplyError::PeerUrlExists`], [`ApplyError::NotALearner`] or [`ApplyError::TooManyLearners`] if the change is
     /// not valid.
-    pub(super) fn change(&mut self, op: MemberOp, effects: &mut Effects) -> Result<(), ApplyError> {
+    pub(super) fn change(
+        &mut self,
+        op: MemberOp,
+        effects: &mut ApplyEffects,
+    ) -> Result<(), ApplyError> {
         match op {
-            MemberOp::Publish(said) => self.publish(said, effects),
+            MemberOp::Publish(attributes) => self.publish(attributes, effects),
             MemberOp::Add(add) => self.add(add, effects)?,
             MemberOp::Remove(id) => self.remove(id, effects)?,
             MemberOp::Update(id, peer_urls) => {
-                let known = self.known(id)?;
+                let current = self.require_member(id)?;
                 self.check_urls(id, &peer_urls)?;
-                self.write(id, MemberRecord { peer_urls, ..known }, effects);
+                self.write(
+                    id,
+                    MemberRecord {
+                        peer_urls,
+                        ..current
+                    },
+                    effects,
+                );
             }
             MemberOp::Promote(id) => self.promote(id, effects)?,
             MemberOp::Alarm(change) => self.alarm(change, effects),
@@ -72,32 +83,32 @@ impl Members {
     }
 
     /// Records the name and client URLs that a member publishes. Does nothing if the member has been removed.
-    fn publish(&mut self, said: MemberPublish, effects: &mut Effects) {
+    fn publish(&mut self, attributes: MemberPublish, effects: &mut ApplyEffects) {
         let MemberPublish {
             id,
             name,
             client_urls,
-        } = said;
-        if let Ok(known) = self.known(id) {
+        } = attributes;
+        if let Ok(current) = self.require_member(id) {
             let record = MemberRecord {
                 name,
                 client_urls,
-                ..known
+                ..current
             };
             self.write(id, record, effects);
         }
     }
 
-    fn add(&mut self, add: MemberAdd, effects: &mut Effects) -> Result<(), ApplyError> {
+    fn add(&mut self, add: MemberAdd, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
         let MemberAdd {
             id,
             peer_urls,
             learner,
         } = add;
-        let (started, voters) = self.started_of_voters(None);
+        let (started, voters) = self.count_started_and_voters(None);
         // If only one of two voters has started, the other may never start, and the new member may be its replacement.
         if !learner && (started, voters) != (1, 2) {
-            check_majority(started, voters)?;
+            check_quorum(started, voters)?;
         }
         if self.0.contains_key(&id) {
             return Err(ApplyError::MemberExists);
@@ -121,10 +132,10 @@ impl Members {
         Ok(())
     }
 
-    fn remove(&mut self, id: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        if self.known(id)?.role == MemberRole::Voter {
-            let (started, voters) = self.started_of_voters(Some(id));
-            check_majority(started, voters)?;
+    fn remove(&mut self, id: u64, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
+        if self.require_member(id)?.role == MemberRole::Voter {
+            let (started, voters) = self.count_started_and_voters(Some(id));
+            check_quorum(started, voters)?;
         }
         let record = MemberRecord {
             role: MemberRole::Removed,
@@ -134,26 +145,26 @@ impl Members {
         Ok(())
     }
 
-    fn promote(&mut self, id: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        let known = self.known(id)?;
-        if known.role != MemberRole::Learner {
+    fn promote(&mut self, id: u64, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
+        let current = self.require_member(id)?;
+        if current.role != MemberRole::Learner {
             return Err(ApplyError::NotALearner);
         }
-        let (started, voters) = self.started_of_voters(None);
-        check_majority(started + 1, voters + 1)?;
+        let (started, voters) = self.count_started_and_voters(None);
+        check_quorum(started + 1, voters + 1)?;
         let role = MemberRole::Voter;
-        self.write(id, MemberRecord { role, ..known }, effects);
+        self.write(id, MemberRecord { role, ..current }, effects);
         Ok(())
     }
 
     /// Raises or clears an alarm. As in etcd, the id need not belong to a member.
-    fn alarm(&mut self, change: AlarmChange, effects: &mut Effects) {
+    fn alarm(&mut self, change: AlarmChange, effects: &mut ApplyEffects) {
         let AlarmChange { id, alarm, active } = change;
-        let stranger = MemberRecord {
+        let non_member = MemberRecord {
             role: MemberRole::Removed,
             ..MemberRecord::default()
         };
-        let mut record = self.0.get(&id).cloned().unwrap_or(stranger);
+        let mut record = self.0.get(&id).cloned().unwrap_or(non_member);
         let changes = if active {
             record.alarms.insert(alarm)
         } else {
@@ -172,15 +183,15 @@ impl Members {
 
     /// Whether `alarm` is active for any member.
     pub(super) fn has_alarm(&self, alarm: Alarm) -> bool {
-        self.alarms().any(|(_, sounds)| sounds == alarm)
+        self.alarms().any(|(_, active)| active == alarm)
     }
 
-    fn known(&self, id: u64) -> Result<MemberRecord, ApplyError> {
+    fn require_member(&self, id: u64) -> Result<MemberRecord, ApplyError> {
         self.get(id).cloned().ok_or(ApplyError::MemberNotFound)
     }
 
     /// Returns the number of started voters and the total number of voters, both excluding the member `without`.
-    fn started_of_voters(&self, without: Option<u64>) -> (usize, usize) {
+    fn count_started_and_voters(&self, without: Option<u64>) -> (usize, usize) {
         let voters = self
             .present()
             .filter(|(id, member)| member.role == MemberRole::Voter && Some(*id) != without);
@@ -202,14 +213,14 @@ impl Members {
         Ok(())
     }
 
-    fn write(&mut self, id: u64, record: MemberRecord, effects: &mut Effects) {
+    fn write(&mut self, id: u64, record: MemberRecord, effects: &mut ApplyEffects) {
         self.0.insert(id, record.clone());
         effects.writes.push(Write::Member(id, record));
     }
 }
 
 /// Checks that the started voters form a quorum on their own.
-fn check_majority(started: usize, voters: usize) -> Result<(), ApplyError> {
+fn check_quorum(started: usize, voters: usize) -> Result<(), ApplyError> {
     if started > voters / 2 {
         Ok(())
     } else {

@@ -1,7 +1,7 @@
 //! Tests of the state machine, using an in-memory store, transcripts, random logs and random permissions.
 
-pub(super) mod alphabet;
-mod decisions;
-pub(super) mod folded_store;
+mod authorization;
+pub(super) mod memory_store;
 mod random_log;
+pub(super) mod small_keys;
 mod transcript;

@@ -2,7 +2,7 @@
 //! three users, three roles and five keys, so that entries interact. About half of the entries come from the cluster
 //! itself, so that enough of them pass the permission check.
 
-use super::folded_store::FoldedStore;
+use super::memory_store::MemoryStore;
 use crate::state::auth::permissions_of;
 use crate::state::*;
 use proptest::collection::vec;
@@ -16,7 +16,7 @@ const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 
 /// Describes the caller of a generated entry relative to the current state, so that it is usable in any state.
 #[derive(Clone, Debug)]
-enum Who {
+enum CallerSpec {
     Internal,
     Anonymous,
     /// A user with a certificate, resolved this many auth revisions ago.
@@ -29,15 +29,15 @@ enum Who {
 
 /// Describes one entry of a generated log.
 #[derive(Clone, Debug)]
-enum Step {
-    Ask(Who, Op),
+enum LogStep {
+    Request(CallerSpec, Op),
     /// A login. The number is subtracted from the user's current epoch, to simulate a stale password comparison.
     Login(UserName, u64, TokenKind, TokenLimits),
     /// A refresh of some previously issued tokens.
-    Refresh(Who, Vec<usize>),
+    Refresh(CallerSpec, Vec<usize>),
     /// An expiry of some previously issued tokens. Each number is subtracted from the token's refresh count, to
     /// simulate a stale expiry.
-    Expire(Who, Vec<(usize, u64)>),
+    Expire(CallerSpec, Vec<(usize, u64)>),
     /// An empty raft entry.
     Empty,
 }
@@ -172,47 +172,47 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn who() -> impl Strategy<Value = Who> {
+fn caller_spec() -> impl Strategy<Value = CallerSpec> {
     prop_oneof![
-        5 => Just(Who::Internal),
-        1 => Just(Who::Anonymous),
-        2 => (user(), 0..2u64).prop_map(|(name, lag)| Who::Certificate(name, lag)),
-        1 => (user(), 0..4u64).prop_map(|(name, lag)| Who::Jwt(name, lag)),
-        2 => any::<usize>().prop_map(Who::Token),
+        5 => Just(CallerSpec::Internal),
+        1 => Just(CallerSpec::Anonymous),
+        2 => (user(), 0..2u64).prop_map(|(name, lag)| CallerSpec::Certificate(name, lag)),
+        1 => (user(), 0..4u64).prop_map(|(name, lag)| CallerSpec::Jwt(name, lag)),
+        2 => any::<usize>().prop_map(CallerSpec::Token),
     ]
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<LogStep>> {
     let kind = select(vec![TokenKind::Simple, TokenKind::Jwt]);
     let limits = (0..3u64, 0..5u64).prop_map(|(per_user, total)| TokenLimits { per_user, total });
     let lag = || prop::bool::weighted(0.2).prop_map(u64::from);
     let login = (user(), lag(), kind, limits);
     let step = prop_oneof![
-        22 => (who(), op()).prop_map(|(who, op)| Step::Ask(who, op)),
-        4 => login.prop_map(|(name, lag, kind, limits)| Step::Login(name, lag, kind, limits)),
-        2 => (who(), vec(any::<usize>(), 0..4)).prop_map(|(who, used)| Step::Refresh(who, used)),
-        1 => (who(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(who, due)| Step::Expire(who, due)),
-        1 => (who(), 0..12i64).prop_map(|(who, revision)| Step::Ask(who, Op::Compact(revision))),
-        1 => Just(Step::Empty),
+        22 => (caller_spec(), op()).prop_map(|(spec, op)| LogStep::Request(spec, op)),
+        4 => login.prop_map(|(name, lag, kind, limits)| LogStep::Login(name, lag, kind, limits)),
+        2 => (caller_spec(), vec(any::<usize>(), 0..4)).prop_map(|(spec, used)| LogStep::Refresh(spec, used)),
+        1 => (caller_spec(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(spec, due)| LogStep::Expire(spec, due)),
+        1 => (caller_spec(), 0..12i64).prop_map(|(spec, revision)| LogStep::Request(spec, Op::Compact(revision))),
+        1 => Just(LogStep::Empty),
     ];
     vec(step, 0..70)
 }
 
 /// A state machine with an in-memory store that receives its writes.
 #[derive(Clone)]
-struct Member {
+struct TestMember {
     state: State,
-    store: FoldedStore,
+    store: MemoryStore,
     issued: Vec<(UserName, TokenKey, u64)>,
 }
 
-impl Member {
+impl TestMember {
     /// Creates a member with auth enabled and the users `root` and `alice`.
-    fn new() -> Member {
+    fn new() -> TestMember {
         let state = State::restore(Image::default());
-        let mut member = Member {
+        let mut member = TestMember {
             state,
-            store: FoldedStore::default(),
+            store: MemoryStore::default(),
             issued: Vec::new(),
         };
         for op in [
@@ -221,20 +221,23 @@ impl Member {
             root_grant(),
             Op::AuthEnable,
         ] {
-            member.step(&Step::Ask(Who::Internal, op)).result.unwrap();
+            member
+                .step(&LogStep::Request(CallerSpec::Internal, op))
+                .result
+                .unwrap();
         }
         member
     }
 
     /// Returns a copy of the member whose state is restored from its store, as after a restart.
-    fn restarted(&self) -> Member {
-        Member {
+    fn restarted(&self) -> TestMember {
+        TestMember {
             state: State::restore(self.store.image()),
             ..self.clone()
         }
     }
 
-    fn step(&mut self, step: &Step) -> Applied {
+    fn step(&mut self, step: &LogStep) -> AppliedEntry {
         let index = self.state.meta().applied_index + 1;
         let command = self.entry(step).map(|(caller, op)| Command {
             request_id: index,
@@ -250,16 +253,19 @@ impl Member {
         applied
     }
 
-    fn entry(&self, step: &Step) -> Option<(Caller, Op)> {
+    fn entry(&self, step: &LogStep) -> Option<(Caller, Op)> {
         match step {
-            Step::Ask(who, op) => Some((self.caller(who), op.clone())),
-            Step::Refresh(who, used) => {
-                let keys = used.iter().filter_map(|which| self.token(*which)).collect();
-                Some((self.caller(who), Op::TokenRefresh(keys)))
+            LogStep::Request(spec, op) => Some((self.caller(spec), op.clone())),
+            LogStep::Refresh(spec, used) => {
+                let keys = used
+                    .iter()
+                    .filter_map(|token_index| self.token(*token_index))
+                    .collect();
+                Some((self.caller(spec), Op::TokenRefresh(keys)))
             }
-            Step::Expire(who, due) => {
-                let key = |(which, lag): &(usize, u64)| {
-                    let key = self.token(*which)?;
+            LogStep::Expire(spec, due) => {
+                let key = |(token_index, lag): &(usize, u64)| {
+                    let key = self.token(*token_index)?;
                     let count = self
                         .state
                         .token(&key)
@@ -267,9 +273,9 @@ impl Member {
                     Some((key, count.saturating_sub(*lag)))
                 };
                 let due = due.iter().filter_map(key).collect();
-                Some((self.caller(who), Op::TokenExpire(due)))
+                Some((self.caller(spec), Op::TokenExpire(due)))
             }
-            Step::Login(user, lag, kind, limits) => {
+            LogStep::Login(user, lag, kind, limits) => {
                 let epoch = self
                     .state
                     .login_record(user)
@@ -285,32 +291,32 @@ impl Member {
                 };
                 Some((Caller::ANONYMOUS, Op::Authenticate(login)))
             }
-            Step::Empty => None,
+            LogStep::Empty => None,
         }
     }
 
     /// Picks one of the previously issued tokens, or returns `None` if none has been issued.
-    fn token(&self, which: usize) -> Option<TokenKey> {
-        let which = which.checked_rem(self.issued.len())?;
-        Some(self.issued[which].1)
+    fn token(&self, token_index: usize) -> Option<TokenKey> {
+        let token_index = token_index.checked_rem(self.issued.len())?;
+        Some(self.issued[token_index].1)
     }
 
-    fn caller(&self, who: &Who) -> Caller {
+    fn caller(&self, spec: &CallerSpec) -> Caller {
         let now = self.state.auth_revision();
-        let (identity, auth_revision) = match who {
-            Who::Internal => (Identity::Internal, 0),
-            Who::Anonymous => return Caller::ANONYMOUS,
-            Who::Certificate(user, lag) => {
+        let (identity, auth_revision) = match spec {
+            CallerSpec::Internal => (Identity::Internal, 0),
+            CallerSpec::Anonymous => return Caller::ANONYMOUS,
+            CallerSpec::Certificate(user, lag) => {
                 let identity = Identity::User(user.clone(), Credential::Certificate);
                 (identity, now.saturating_sub(*lag))
             }
-            Who::Jwt(user, lag) => {
+            CallerSpec::Jwt(user, lag) => {
                 let claim = now.saturating_sub(*lag);
                 (Identity::User(user.clone(), Credential::Jwt(claim)), claim)
             }
-            Who::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
-            Who::Token(which) => {
-                let (user, key, epoch) = &self.issued[which % self.issued.len()];
+            CallerSpec::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
+            CallerSpec::Token(token_index) => {
+                let (user, key, epoch) = &self.issued[token_index % self.issued.len()];
                 let credential = Credential::SimpleToken(*key, *epoch);
                 (Identity::User(user.clone(), credential), now)
             }
@@ -361,13 +367,13 @@ fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionK
 }
 
 /// Asserts that every user's read and write access to each test key matches the stored records.
-fn assert_decisions_follow_records(member: &Member) {
+fn assert_access_matches_records(member: &TestMember) {
     let image = member.state.image();
     if !image.meta.auth_enabled {
         return;
     }
     for user in ["root", "alice", "bob", "nobody"].map(UserName::from) {
-        let caller = member.caller(&Who::Certificate(user.clone(), 0));
+        let caller = member.caller(&CallerSpec::Certificate(user.clone(), 0));
         for key in KEYS {
             let range = RawRange {
                 key: Bytes::from_static(key),
@@ -388,7 +394,10 @@ fn assert_decisions_follow_records(member: &Member) {
                 prev_kv: false,
             });
             let written = trial
-                .step(&Step::Ask(Who::Certificate(user.clone(), 0), delete))
+                .step(&LogStep::Request(
+                    CallerSpec::Certificate(user.clone(), 0),
+                    delete,
+                ))
                 .result;
             assert_eq!(
                 written.is_ok(),
@@ -420,8 +429,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn a_restored_state_is_the_state(steps in steps()) {
-        let mut member = Member::new();
+    fn state_equals_its_restored_copy_after_every_entry(steps in steps()) {
+        let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.clone();
             let applied = member.step(step);
@@ -435,8 +444,8 @@ proptest! {
     }
 
     #[test]
-    fn a_restart_anywhere_in_the_log_changes_nothing(steps in steps(), at in 0..60usize) {
-        let mut member = Member::new();
+    fn restart_at_any_log_position_gives_the_same_results(steps in steps(), at in 0..60usize) {
+        let mut member = TestMember::new();
         let (first, rest) = steps.split_at(at.min(steps.len()));
         for step in first {
             member.step(step);
@@ -449,42 +458,42 @@ proptest! {
     }
 
     #[test]
-    fn decisions_follow_the_records(steps in steps()) {
-        let mut member = Member::new();
+    fn permission_checks_match_the_stored_records(steps in steps()) {
+        let mut member = TestMember::new();
         for (at, step) in steps.iter().enumerate() {
             member.step(step);
             if at % 8 == 0 {
-                assert_decisions_follow_records(&member);
+                assert_access_matches_records(&member);
             }
         }
-        assert_decisions_follow_records(&member);
+        assert_access_matches_records(&member);
     }
 
     #[test]
-    fn limits_hold_and_nobody_logs_another_user_out(steps in steps()) {
-        let mut member = Member::new();
+    fn login_respects_token_limits_and_evicts_only_the_users_own_tokens(steps in steps()) {
+        let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.image().tokens;
             let applied = member.step(step);
-            let (Step::Login(user, _, _, limits), Ok(Response::Authenticated(key))) = (step, &applied.result) else {
+            let (LogStep::Login(user, _, _, limits), Ok(Response::Authenticated(key))) = (step, &applied.result) else {
                 continue;
             };
             let after = member.state.image().tokens;
             let held = after.values().filter(|token| token.user == *user).count() as u64;
             prop_assert!(limits.per_user == 0 || held <= limits.per_user);
             prop_assert!(limits.total == 0 || after.len() as u64 <= limits.total);
-            let gone: Vec<_> = before.iter().filter(|(key, _)| !after.contains_key(key)).collect();
-            prop_assert!(gone.iter().all(|(_, token)| token.user == *user));
+            let evicted: Vec<_> = before.iter().filter(|(key, _)| !after.contains_key(key)).collect();
+            prop_assert!(evicted.iter().all(|(_, token)| token.user == *user));
             // Every evicted token had been idle for at least as long as every token that was kept.
-            let stayed = after.iter().filter(|(held, token)| *held != key && token.user == *user);
-            let last_gone = gone.iter().map(|(_, token)| token.refresh_index).max().unwrap_or(0);
-            prop_assert!(stayed.map(|(_, token)| token.refresh_index).all(|index| index >= last_gone));
+            let kept = after.iter().filter(|(held, token)| *held != key && token.user == *user);
+            let last_evicted = evicted.iter().map(|(_, token)| token.refresh_index).max().unwrap_or(0);
+            prop_assert!(kept.map(|(_, token)| token.refresh_index).all(|index| index >= last_evicted));
         }
     }
 
     #[test]
-    fn grant_then_revoke_is_identity(steps in steps(), permission in permission()) {
-        let mut member = Member::new();
+    fn granting_then_revoking_a_permission_restores_the_role(steps in steps(), permission in permission()) {
+        let mut member = TestMember::new();
         for step in &steps {
             member.step(step);
         }
@@ -493,32 +502,32 @@ proptest! {
         prop_assume!(known.is_some_and(|role| role.iter().all(|known| known.range != permission.range)));
         let range = permission.range.clone();
         let grant = Op::RoleGrantPermission("r".into(), Some(permission));
-        prop_assume!(member.step(&Step::Ask(Who::Internal, grant)).result.is_ok());
+        prop_assume!(member.step(&LogStep::Request(CallerSpec::Internal, grant)).result.is_ok());
         let revoke = Op::RoleRevokePermission("r".into(), range);
-        prop_assert_eq!(member.step(&Step::Ask(Who::Internal, revoke)).result, Ok(Response::Done));
+        prop_assert_eq!(member.step(&LogStep::Request(CallerSpec::Internal, revoke)).result, Ok(Response::Done));
         let after = member.state.image();
         prop_assert_eq!(&after.roles, &before.roles);
         prop_assert_eq!(&after.users, &before.users);
         prop_assert_eq!(&member.state, &State::restore(after));
-        assert_decisions_follow_records(&member);
+        assert_access_matches_records(&member);
     }
 
     #[test]
-    fn a_compaction_changes_nothing_that_can_still_be_read(steps in steps(), at in 0..12i64) {
-        let mut member = Member::new();
+    fn compaction_does_not_change_reads_at_retained_revisions(steps in steps(), at in 0..12i64) {
+        let mut member = TestMember::new();
         for step in &steps {
             member.step(step);
         }
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&Who::Internal);
+        let cluster = member.caller(&CallerSpec::Internal);
         let meta = member.state.meta();
-        let read = |member: &Member, revision| {
+        let read = |member: &TestMember, revision| {
             let then = Range { range: everything.clone(), revision, ..Range::default() };
             member.state.range(&cluster, &then, &member.store)
         };
         let all = 1..=meta.kv_revision;
         let before: Vec<_> = all.clone().map(|revision| read(&member, revision)).collect();
-        let applied = member.step(&Step::Ask(Who::Internal, Op::Compact(at)));
+        let applied = member.step(&LogStep::Request(CallerSpec::Internal, Op::Compact(at)));
         if at <= meta.compact_revision {
             prop_assert_eq!(applied.result, Err(ApplyError::Compacted));
             return Ok(());
@@ -530,22 +539,22 @@ proptest! {
         prop_assert_eq!(applied.result, Ok(Response::Done));
         prop_assert_eq!(applied.revision, meta.kv_revision);
         for (revision, before) in all.zip(before) {
-            let gone = Err(ReadError::Refused(ApplyError::Compacted));
-            prop_assert_eq!(read(&member, revision), if revision < at { gone } else { before });
+            let compacted = Err(ReadError::Refused(ApplyError::Compacted));
+            prop_assert_eq!(read(&member, revision), if revision < at { compacted } else { before });
         }
         // Each key has at most one version at or below the compacted revision, and that version is not a tombstone.
         let kept = member.state.image().history;
-        let old: Vec<_> = kept.iter().filter(|(place, _)| place.main <= at).collect();
+        let old: Vec<_> = kept.iter().filter(|(version, _)| version.main <= at).collect();
         let keys: std::collections::BTreeSet<_> = old.iter().map(|(_, record)| &record.key).collect();
         prop_assert_eq!(keys.len(), old.len());
         prop_assert!(old.iter().all(|(_, record)| !record.tombstone));
     }
 
     #[test]
-    fn the_past_does_not_change(steps in steps()) {
-        let mut member = Member::new();
+    fn later_entries_do_not_change_reads_or_hashes_at_old_revisions(steps in steps()) {
+        let mut member = TestMember::new();
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&Who::Internal);
+        let cluster = member.caller(&CallerSpec::Internal);
         let mut past = BTreeMap::new();
         for step in &steps {
             let compacted = member.state.meta().compact_revision;

@@ -1,9 +1,9 @@
 //! Users, roles and the auth flag of the v2 API, and the planning of changes to them. Planning changes no state, so it
 //! can run either at apply or on the member that receives the request.
 
-use super::command::{AuthChange, AuthWrite, Put, RoleChange, UserChange, UserWrite};
+use super::command::{AuthChange, AuthWrite, RecordChange, RoleChange, UserChange, UserWrite};
+use super::error::AuthError;
 use super::record::{Role, User};
-use super::refusal::AuthError;
 use crate::state::name::{ROOT, RoleName, UserName};
 use imbl::OrdMap;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 pub(super) const GUEST: &str = "guest";
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Auth {
+pub(super) struct V2AuthStore {
     pub(super) enabled: bool,
     pub(super) users: OrdMap<UserName, User>,
     pub(super) roles: OrdMap<RoleName, Role>,
@@ -20,16 +20,16 @@ pub(super) struct Auth {
 
 /// The writes and the response that a v2 auth change will produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct AuthChangePlan {
     /// Writes that carry out the change.
     pub writes: Vec<AuthWrite>,
     /// Response for the client.
-    pub answer: AuthAnswer,
+    pub answer: AuthChangeResponse,
 }
 
 /// The response to a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AuthAnswer {
+pub enum AuthChangeResponse {
     /// The change succeeded and returns no data.
     Done,
     /// The user's name and roles after the change, and whether the user is reported as newly created.
@@ -47,16 +47,16 @@ pub(super) fn root_role() -> Role {
     }
 }
 
-impl Auth {
+impl V2AuthStore {
     /// Validates `change` and computes its writes and response, without applying it.
     ///
     /// # Errors
     /// Returns an [`AuthError`] if the change is not valid in this state.
-    pub(super) fn plan(&self, change: &AuthChange) -> Result<Plan, AuthError> {
+    pub(super) fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, AuthError> {
         match change {
             AuthChange::Enable => self.enable(),
             AuthChange::Disable if !self.enabled => Err(AuthError::AlreadyDisabled),
-            AuthChange::Disable => Ok(Plan::done(AuthWrite::Enabled(false))),
+            AuthChange::Disable => Ok(AuthChangePlan::done(AuthWrite::Enabled(false))),
             AuthChange::PutUser(change) => self.put_user(change),
             AuthChange::DeleteUser(name) if self.enabled && name.as_str() == ROOT => {
                 Err(AuthError::RootIsNeeded)
@@ -64,9 +64,10 @@ impl Auth {
             AuthChange::DeleteUser(name) if !self.users.contains_key(name) => {
                 Err(AuthError::NoUserToDelete(name.clone()))
             }
-            AuthChange::DeleteUser(name) => {
-                Ok(Plan::done(AuthWrite::User(name.clone(), Put::Delete)))
-            }
+            AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(AuthWrite::User(
+                name.clone(),
+                RecordChange::Delete,
+            ))),
             AuthChange::PutRole(change) => self.put_role(change),
             AuthChange::DeleteRole(name) if name.as_str() == ROOT => {
                 Err(AuthError::RootRole(name.clone()))
@@ -74,9 +75,10 @@ impl Auth {
             AuthChange::DeleteRole(name) if !self.roles.contains_key(name) => {
                 Err(AuthError::NoRoleToDelete(name.clone()))
             }
-            AuthChange::DeleteRole(name) => {
-                Ok(Plan::done(AuthWrite::Role(name.clone(), Put::Delete)))
-            }
+            AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(AuthWrite::Role(
+                name.clone(),
+                RecordChange::Delete,
+            ))),
         }
     }
 
@@ -91,23 +93,23 @@ impl Auth {
         roles
     }
 
-    fn enable(&self) -> Result<Plan, AuthError> {
+    fn enable(&self) -> Result<AuthChangePlan, AuthError> {
         if self.enabled {
             return Err(AuthError::AlreadyEnabled);
         }
         if !self.users.contains_key(&UserName::from(ROOT)) {
             return Err(AuthError::NoRootUser);
         }
-        let mut plan = Plan::done(AuthWrite::Enabled(true));
+        let mut plan = AuthChangePlan::done(AuthWrite::Enabled(true));
         let guest = RoleName::from(GUEST);
         if !self.roles.contains_key(&guest) {
             plan.writes
-                .insert(0, AuthWrite::Role(guest, Put::Create(root_role())));
+                .insert(0, AuthWrite::Role(guest, RecordChange::Create(root_role())));
         }
         Ok(plan)
     }
 
-    fn put_user(&self, change: &UserChange) -> Result<Plan, AuthError> {
+    fn put_user(&self, change: &UserChange) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         let changes = !change.grant.is_empty() || !change.revoke.is_empty();
         let has_roles = change.roles.iter().any(|roles| !roles.is_empty());
@@ -128,9 +130,9 @@ impl Auth {
                     }
                 }
                 // etcd reports a user as newly created only if the request named no roles.
-                let answer = AuthAnswer::User(name.clone(), roles.clone(), !has_roles);
-                let write = Put::Create(UserWrite { password, roles });
-                Ok(Plan {
+                let answer = AuthChangeResponse::User(name.clone(), roles.clone(), !has_roles);
+                let write = RecordChange::Create(UserWrite { password, roles });
+                Ok(AuthChangePlan {
                     writes: vec![AuthWrite::User(name.clone(), write)],
                     answer,
                 })
@@ -138,7 +140,7 @@ impl Auth {
         }
     }
 
-    fn change_user(&self, change: &UserChange, user: &User) -> Result<Plan, AuthError> {
+    fn change_user(&self, change: &UserChange, user: &User) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         let before = match name.as_str() {
             ROOT => Some(self.roles_of(name)),
@@ -161,17 +163,17 @@ impl Auth {
         }
         let password = change.password.clone();
         let password = password.unwrap_or_else(|| user.password.clone());
-        let write = Put::Update(UserWrite {
+        let write = RecordChange::Update(UserWrite {
             password,
             roles: roles.clone(),
         });
-        Ok(Plan {
+        Ok(AuthChangePlan {
             writes: vec![AuthWrite::User(name.clone(), write)],
-            answer: AuthAnswer::User(name.clone(), roles, false),
+            answer: AuthChangeResponse::User(name.clone(), roles, false),
         })
     }
 
-    fn put_role(&self, change: &RoleChange) -> Result<Plan, AuthError> {
+    fn put_role(&self, change: &RoleChange) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         if name.as_str() == ROOT {
             return Err(AuthError::RootRole(name.clone()));
@@ -188,21 +190,28 @@ impl Auth {
             (None, None, None) => (true, change.patterns.clone()),
             (Some(_), None, None) => return Err(AuthError::RoleExists(name.clone())),
             (None, _, _) => return Err(AuthError::NoRole(name.clone())),
-            (Some(role), grant, revoke) => (false, changed(role, grant.as_ref(), revoke.as_ref())?),
+            (Some(role), grant, revoke) => (
+                false,
+                apply_role_change(role, grant.as_ref(), revoke.as_ref())?,
+            ),
         };
         let write = match is_new {
-            true => Put::Create(role.clone()),
-            false => Put::Update(role.clone()),
+            true => RecordChange::Create(role.clone()),
+            false => RecordChange::Update(role.clone()),
         };
-        Ok(Plan {
+        Ok(AuthChangePlan {
             writes: vec![AuthWrite::Role(name.clone(), write)],
-            answer: AuthAnswer::Role(name.clone(), role, is_new),
+            answer: AuthChangeResponse::Role(name.clone(), role, is_new),
         })
     }
 }
 
 /// Returns `role` with the patterns of `grant` added and those of `revoke` removed.
-fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<Role, AuthError> {
+fn apply_role_change(
+    role: &Role,
+    grant: Option<&Role>,
+    revoke: Option<&Role>,
+) -> Result<Role, AuthError> {
     let side = |list: fn(&Role) -> &Option<Vec<String>>, held: fn(String) -> AuthError| {
         let patterns = |role: &Role| list(role).clone().unwrap_or_default();
         let mut now: BTreeSet<String> = patterns(role).into_iter().collect();
@@ -227,11 +236,11 @@ fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<R
     }
 }
 
-impl Plan {
-    fn done(write: AuthWrite) -> Plan {
-        Plan {
+impl AuthChangePlan {
+    fn done(write: AuthWrite) -> AuthChangePlan {
+        AuthChangePlan {
             writes: vec![write],
-            answer: AuthAnswer::Done,
+            answer: AuthChangeResponse::Done,
         }
     }
 }

@@ -116,7 +116,7 @@ impl KeyWrite {
 
     /// Returns the v2 action that this write performs if it succeeds.
     pub fn action(&self) -> Action {
-        let compares = self.conditions.compare();
+        let compares = self.conditions.has_comparison();
         match (self.method, self.conditions.exists) {
             (Method::Post, _) | (Method::Put, Some(false)) => Action::Create,
             (Method::Put, _) if compares => Action::CompareAndSwap,
@@ -141,7 +141,7 @@ pub struct Conditions {
 
 impl Conditions {
     /// Whether the conditions compare the node's value or index.
-    fn compare(&self) -> bool {
+    fn has_comparison(&self) -> bool {
         !self.value.is_empty() || self.index != 0
     }
 }
@@ -198,14 +198,14 @@ pub enum AuthWrite {
     /// Sets the auth flag.
     Enabled(bool),
     /// Creates, updates or deletes a user.
-    User(UserName, Put<UserWrite>),
+    User(UserName, RecordChange<UserWrite>),
     /// Creates, updates or deletes a role.
-    Role(RoleName, Put<Role>),
+    Role(RoleName, RecordChange<Role>),
 }
 
 /// The creation, update or deletion of a v2 user or role record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Put<T> {
+pub enum RecordChange<T> {
     /// Creates the record, which must not exist.
     Create(T),
     /// Replaces the record, which must exist.

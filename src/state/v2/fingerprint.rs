@@ -50,8 +50,8 @@ impl Fingerprint {
         }
         self.number(node.created);
         self.number(node.modified);
-        self.optional(node.expires.as_ref(), |fingerprint, end| {
-            fingerprint.signed(*end);
+        self.optional(node.expires.as_ref(), |fingerprint, expiry| {
+            fingerprint.signed(*expiry);
         });
     }
 

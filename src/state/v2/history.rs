@@ -14,17 +14,17 @@ const EVENTS_MAX: usize = 1000;
 const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct History {
+pub(super) struct EventHistory {
     events: OrdMap<u64, Event>,
     /// Total size of the values in `events`.
     bytes: usize,
 }
 
-impl History {
-    pub(super) fn restore(events: BTreeMap<u64, Event>) -> History {
+impl EventHistory {
+    pub(super) fn restore(events: BTreeMap<u64, Event>) -> EventHistory {
         let bytes = events.values().map(bytes).sum();
         let events = events.into_iter().collect();
-        History { events, bytes }
+        EventHistory { events, bytes }
     }
 
     pub(super) fn events(&self) -> BTreeMap<u64, Event> {
@@ -32,7 +32,7 @@ impl History {
     }
 
     /// Appends the newest event, and evicts the oldest ones while the history exceeds its limits.
-    pub(super) fn tell(&mut self, meta: &mut Meta, event: Event, rows: &mut Vec<Row>) {
+    pub(super) fn append(&mut self, meta: &mut Meta, event: Event, rows: &mut Vec<Row>) {
         self.bytes += bytes(&event);
         rows.push(Row::Event(meta.index, Some(event.clone())));
         self.events.insert(meta.index, event);
@@ -42,36 +42,36 @@ impl History {
                 .get_min()
                 .cloned()
                 .expect("there is more than one");
-            let gone = self.events.remove(&index).expect("it was just seen");
-            self.bytes -= bytes(&gone);
+            let evicted = self.events.remove(&index).expect("it was just seen");
+            self.bytes -= bytes(&evicted);
             rows.push(Row::Event(index, None));
             meta.told_from = index + 1;
         }
     }
 
     /// Returns the events from `index` on that a watch on `scope` should receive.
-    pub(super) fn of<'a>(
+    pub(super) fn events_for<'a>(
         &'a self,
         scope: &Scope,
         index: u64,
     ) -> impl Iterator<Item = (u64, &'a Event)> {
         let events = self.events.range(index..);
-        let found = events.filter(|(_, event)| concerns(event, scope));
+        let found = events.filter(|(_, event)| matches_watch(event, scope));
         found.map(|(index, event)| (*index, event))
     }
 }
 
 /// Whether a watch on `scope` should receive `event`. It receives events on the watched path, events on non-hidden
 /// descendants if it is recursive, and the removal of an ancestor directory.
-fn concerns(event: &Event, scope: &Scope) -> bool {
+fn matches_watch(event: &Event, scope: &Scope) -> bool {
     let Scope {
         path, recursive, ..
     } = scope;
-    let ends_above =
-        || event.action.ends() && event.node.is_directory() && path.is_below(&event.path);
+    let removes_ancestor =
+        || event.action.is_removal() && event.node.is_directory() && path.is_below(&event.path);
     event.path == *path
         || (*recursive && event.path.is_below(path) && !event.path.is_hidden_below(path))
-        || ends_above()
+        || removes_ancestor()
 }
 
 fn bytes(event: &Event) -> usize {

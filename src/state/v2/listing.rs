@@ -1,21 +1,21 @@
 //! Reads and watches of the v2 API, filtered by the caller's permissions.
 
 use super::V2;
-use super::access::{Access, Reach};
+use super::access::{AccessLevel, V2KeyAccess};
 use super::command::Caller;
+use super::error::{KeyErrorKind, V2Rejection};
 use super::path::{Path, Scope};
 use super::record::{Event, Node};
-use super::refusal::{Fault, Refusal};
 
 /// Result of a v2 read: a node with its descendants, to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct NodeListing {
     /// Path of the node.
     pub path: Path,
     /// The key or directory at `path`.
     pub node: Node,
     /// Direct children of the node, sorted by path.
-    pub nodes: Vec<Shown>,
+    pub nodes: Vec<NodeListing>,
 }
 
 impl V2 {
@@ -23,21 +23,21 @@ impl V2 {
     /// Hidden nodes and nodes that the caller may not read are omitted.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the caller may not read `scope`, [`Refusal::Again`] if its password must be
-    /// verified again, and [`Refusal::Key`] if the path cannot be resolved.
-    pub fn read(&self, caller: &Caller, scope: &Scope) -> Result<Shown, Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if its password must be
+    /// verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
+    pub fn read(&self, caller: &Caller, scope: &Scope) -> Result<NodeListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
-            return Err(Refusal::Denied);
+            return Err(V2Rejection::Denied);
         }
         let path = &scope.path;
         let found = self.tree.find(path);
-        let node = found.map_err(|(fault, place)| self.error(fault, place))?;
+        let node = found.map_err(|(fault, error_path)| self.error(fault, error_path))?;
         let nodes = match node.is_directory() {
             true => self.listing(path, scope.recursive, &access),
             false => Vec::new(),
         };
-        Ok(Shown {
+        Ok(NodeListing {
             path: path.clone(),
             node,
             nodes,
@@ -45,16 +45,16 @@ impl V2 {
     }
 
     /// Lists the visible children of `path`. The recursion is bounded by the maximum path depth.
-    fn listing(&self, path: &Path, recursive: bool, access: &Access<'_>) -> Vec<Shown> {
-        let shown = |(path, node): &(&Path, &Node)| {
+    fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
+        let is_visible = |(path, node): &(&Path, &Node)| {
             let scope = Scope {
                 slash: node.is_directory(),
                 ..Scope::one((*path).clone())
             };
-            !path.is_hidden() && access.reads(&scope) != Reach::Nothing
+            !path.is_hidden() && access.read_level(&scope) != AccessLevel::Nothing
         };
-        let children = self.tree.children(path).filter(shown);
-        let children = children.map(|(path, node)| Shown {
+        let children = self.tree.children(path).filter(is_visible);
+        let children = children.map(|(path, node)| NodeListing {
             path: path.clone(),
             node: node.clone(),
             nodes: match recursive && node.is_directory() {
@@ -65,36 +65,37 @@ impl V2 {
         children.collect()
     }
 
-    /// Checks that the caller may watch `scope`. [`V2::told`] checks each event separately.
+    /// Checks that the caller may watch `scope`. [`V2::next_event`] checks each event separately.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the caller may not read `scope`, and [`Refusal::Again`] if its password must be
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if its password must be
     /// verified again.
-    pub fn check_watch(&self, caller: &Caller, scope: &Scope) -> Result<(), Refusal> {
-        let reach = self.auth.access(caller)?.reads(scope);
-        let reads = reach != Reach::Nothing;
-        reads.then_some(()).ok_or(Refusal::Denied)
+    pub fn check_watch(&self, caller: &Caller, scope: &Scope) -> Result<(), V2Rejection> {
+        let level = self.auth.access(caller)?.read_level(scope);
+        let can_read = level != AccessLevel::Nothing;
+        can_read.then_some(()).ok_or(V2Rejection::Denied)
     }
 
     /// Returns the first event from `index` on that matches `scope` and that the caller may see, with its index.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, and [`Fault::Cleared`] if
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, and [`KeyErrorKind::Cleared`] if
     /// events from `index` on have been evicted from the history.
-    pub fn told(
+    pub fn next_event(
         &self,
         caller: &Caller,
         scope: &Scope,
         index: u64,
-    ) -> Result<Option<(u64, &Event)>, Refusal> {
+    ) -> Result<Option<(u64, &Event)>, V2Rejection> {
         self.check_watch(caller, scope)?;
         let from = self.meta.told_from;
         if index < from {
             let cause = format!("the requested history has been cleared [{from}/{index}]");
-            return Err(self.error(Fault::Cleared, cause).into());
+            return Err(self.error(KeyErrorKind::Cleared, cause).into());
         }
-        let is_whole = self.auth.access(caller)?.reads(scope) == Reach::Anything;
-        let mut events = self.history.of(scope, index);
-        Ok(events.find(|(_, event)| is_whole || event.path != scope.path || !event.has_value()))
+        let has_full_access = self.auth.access(caller)?.read_level(scope) == AccessLevel::Anything;
+        let mut events = self.history.events_for(scope, index);
+        Ok(events
+            .find(|(_, event)| has_full_access || event.path != scope.path || !event.has_value()))
     }
 }

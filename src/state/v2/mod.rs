@@ -8,12 +8,12 @@
 mod access;
 mod auth;
 mod command;
+mod error;
 mod fingerprint;
 mod history;
 mod listing;
 mod path;
 mod record;
-mod refusal;
 mod store;
 mod tree;
 mod write;
@@ -21,35 +21,37 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-pub use access::Standing;
-pub use auth::{AuthAnswer, Plan};
+pub use access::CallerRoles;
+pub use auth::{AuthChangePlan, AuthChangeResponse};
 pub use command::*;
-pub use listing::Shown;
+pub use error::*;
+pub use listing::NodeListing;
 pub use path::{Path, Scope};
 pub use record::*;
-pub use refusal::*;
 
-use auth::Auth;
-use history::History;
-use tree::Tree;
+use auth::V2AuthStore;
+use history::EventHistory;
+use tree::NodeTree;
+
+pub use crate::deprecated::state_v2::*;
 
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2 {
-    /// Stored metadata. Permission checks read the copy of the auth flag in [`Auth`].
+    /// Stored metadata. Permission checks read the copy of the auth flag in [`V2AuthStore`].
     meta: Meta,
-    tree: Tree,
-    auth: Auth,
-    history: History,
+    tree: NodeTree,
+    auth: V2AuthStore,
+    history: EventHistory,
 }
 
 /// The response to a v2 command that was applied successfully.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum V2Response {
     /// Response to [`Op::Write`]: the resulting event, and whether the caller may read the previous node.
     Written(Event, bool),
     /// Response to [`Op::Change`].
-    Changed(AuthAnswer),
+    Changed(AuthChangeResponse),
     /// Response to any command that returns no data.
     Done,
 }
@@ -66,13 +68,13 @@ impl V2 {
         } = image;
         V2 {
             meta,
-            tree: Tree::restore(nodes),
-            auth: Auth {
+            tree: NodeTree::restore(nodes),
+            auth: V2AuthStore {
                 enabled: meta.auth_enabled,
                 users: users.into_iter().collect(),
                 roles: roles.into_iter().collect(),
             },
-            history: History::restore(events),
+            history: EventHistory::restore(events),
         }
     }
 
@@ -91,36 +93,36 @@ impl V2 {
     /// nothing.
     ///
     /// # Errors
-    /// Returns a [`Refusal`] if the caller is not authorised or the command is not valid in this state.
+    /// Returns a [`V2Rejection`] if the caller is not authorised or the command is not valid in this state.
     pub(in crate::state) fn apply(
         &mut self,
         command: Command,
         rows: &mut Vec<Row>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<V2Response, V2Rejection> {
         let Command { caller, op } = command;
         let before = self.meta;
-        let done = match op {
+        let result = match op {
             Op::Write(write) => self.write_as(&caller, &write, rows)?,
             Op::Expire(now) => {
                 self.expire(now, rows);
-                Done::Done
+                V2Response::Done
             }
             Op::Change(change) => {
                 self.auth.check_admin(&caller)?;
-                let Plan { writes, answer } = self.auth.plan(&change)?;
-                self.store(writes, rows)?;
-                Done::Changed(answer)
+                let AuthChangePlan { writes, answer } = self.auth.plan(&change)?;
+                self.apply_auth_writes(writes, rows)?;
+                V2Response::Changed(answer)
             }
-            Op::Store(_) if caller != Caller::Decided => return Err(Refusal::Denied),
+            Op::Store(_) if caller != Caller::Decided => return Err(V2Rejection::Denied),
             Op::Store(writes) => {
-                self.store(writes, rows)?;
-                Done::Done
+                self.apply_auth_writes(writes, rows)?;
+                V2Response::Done
             }
         };
         if self.meta != before {
             rows.push(Row::Meta(self.meta));
         }
-        Ok(done)
+        Ok(result)
     }
 
     fn write_as(
@@ -128,29 +130,29 @@ impl V2 {
         caller: &Caller,
         write: &KeyWrite,
         rows: &mut Vec<Row>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<V2Response, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_write(&access, write) {
-            return Err(Refusal::Denied);
+            return Err(V2Rejection::Denied);
         }
         let scope = Scope {
             recursive: false,
             ..write.scope()
         };
-        let reads = self.may_read(&access, &scope);
+        let can_read = self.may_read(&access, &scope);
         let event = self.write(write, rows).map_err(|mut error| {
             // The details of a failed comparison would reveal the current value.
-            if !reads && error.fault == Fault::CompareFailed {
+            if !can_read && error.fault == KeyErrorKind::CompareFailed {
                 error.cause = write.path.to_string();
             }
             error
         })?;
-        Ok(Done::Written(event, reads))
+        Ok(V2Response::Written(event, can_read))
     }
 
     /// Returns the earliest expiry time of any node, in nanoseconds since the Unix epoch.
-    pub fn next_end(&self) -> Option<i64> {
-        self.tree.next_end().map(|(end, _)| *end)
+    pub fn next_expiry(&self) -> Option<i64> {
+        self.tree.next_expiry().map(|(expiry, _)| *expiry)
     }
 
     /// Returns the v2 index: the sequence number of the last change.

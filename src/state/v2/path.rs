@@ -29,8 +29,8 @@ impl Path {
     pub fn new(name: impl AsRef<[u8]>) -> Option<Path> {
         let name = name.as_ref();
         let segments = || segments(name).filter(|segment| !segment.is_empty());
-        let leads_away = segments().any(|segment| segment == b"." || segment == b"..");
-        if leads_away || segments().count() > SEGMENTS_MAX {
+        let has_dot_segment = segments().any(|segment| segment == b"." || segment == b"..");
+        if has_dot_segment || segments().count() > SEGMENTS_MAX {
             return None;
         }
         let mut path = Vec::with_capacity(name.len() + 1);
@@ -78,13 +78,13 @@ impl Path {
 
     /// Returns the path of the child `name`.
     pub(super) fn child(&self, name: &str) -> Path {
-        let mut path = self.inside();
+        let mut path = self.child_prefix();
         path.extend(name.as_bytes());
         Path(path.into())
     }
 
     /// Returns the prefix that all descendants share: this path with a trailing slash.
-    pub(super) fn inside(&self) -> Vec<u8> {
+    pub(super) fn child_prefix(&self) -> Vec<u8> {
         match self.is_root() {
             true => self.0.to_vec(),
             false => [&self.0, b"/".as_slice()].concat(),
@@ -92,7 +92,7 @@ impl Path {
     }
 
     /// Iterates over the ancestors of this path from the top down, followed by the path itself. The root is omitted.
-    pub(super) fn way(&self) -> impl Iterator<Item = Path> {
+    pub(super) fn ancestors_and_self(&self) -> impl Iterator<Item = Path> {
         let name = if self.is_root() { b"" } else { &*self.0 };
         let bytes = name.iter().enumerate().skip(1);
         let ends = bytes.filter(|(_, byte)| **byte == b'/').map(|(end, _)| end);
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_has_one_name() {
+    fn paths_are_normalised_and_invalid_ones_are_rejected() {
         for (text, path) in [
             ("", Some("/")),
             ("/", Some("/")),
@@ -170,24 +170,26 @@ mod tests {
     }
 
     #[test]
-    fn names_that_are_no_text_are_as_good_as_others() {
+    fn non_utf8_paths_stay_distinct_and_display_lossily() {
         let [one, other] = [b"/a\xff", b"/a\xfe"].map(|name| Path::new(name).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.to_string(), "/a\u{fffd}");
     }
 
     #[test]
-    fn a_way_leads_down() {
-        let way = |text: &str| -> Vec<String> {
+    fn ancestors_are_listed_from_the_top_down() {
+        let ancestors = |text: &str| -> Vec<String> {
             let path = Path::new(text).unwrap();
-            path.way().map(|step| step.to_string()).collect()
+            path.ancestors_and_self()
+                .map(|step| step.to_string())
+                .collect()
         };
-        assert_eq!(way("/a/bc/d"), ["/a", "/a/bc", "/a/bc/d"]);
-        assert_eq!(way("/"), [""; 0]);
+        assert_eq!(ancestors("/a/bc/d"), ["/a", "/a/bc", "/a/bc/d"]);
+        assert_eq!(ancestors("/"), [""; 0]);
     }
 
     #[test]
-    fn what_is_hidden_depends_on_where_one_looks_from() {
+    fn path_is_hidden_only_by_underscore_segments_below_the_listed_directory() {
         let path = |text: &str| Path::new(text).unwrap();
         assert!(path("/a/_b").is_hidden());
         assert!(!path("/_a/b").is_hidden());

@@ -69,7 +69,7 @@ pub enum Action {
 
 impl Action {
     /// Whether the action removes the node.
-    pub fn ends(self) -> bool {
+    pub fn is_removal(self) -> bool {
         matches!(
             self,
             Action::Delete | Action::CompareAndDelete | Action::Expire
@@ -179,15 +179,15 @@ impl Image {
     pub fn put(&mut self, row: Row) {
         match row {
             Row::Meta(meta) => self.meta = meta,
-            Row::Node(path, node) => fold(&mut self.nodes, path, node),
-            Row::User(name, user) => fold(&mut self.users, name, user),
-            Row::Role(name, role) => fold(&mut self.roles, name, role),
-            Row::Event(index, event) => fold(&mut self.events, index, event),
+            Row::Node(path, node) => insert_or_remove(&mut self.nodes, path, node),
+            Row::User(name, user) => insert_or_remove(&mut self.users, name, user),
+            Row::Role(name, role) => insert_or_remove(&mut self.roles, name, role),
+            Row::Event(index, event) => insert_or_remove(&mut self.events, index, event),
         }
     }
 }
 
-fn fold<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+fn insert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key, value),
         None => map.remove(&key),

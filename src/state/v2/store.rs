@@ -1,15 +1,15 @@
 //! Writes of v2 users, roles and the auth flag, and the admin queries that read them.
 
 use super::V2;
-use super::auth::{Plan, root_role};
-use super::command::{AuthChange, AuthWrite, Caller, Put, UserWrite};
+use super::auth::{AuthChangePlan, root_role};
+use super::command::{AuthChange, AuthWrite, Caller, RecordChange, UserWrite};
+use super::error::{AuthError, V2Rejection};
 use super::record::{Role, Row, User};
-use super::refusal::{AuthError, Refusal};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
 /// A v2 user's name, with the names and patterns of the user's existing roles.
-pub(super) type Member = (UserName, Vec<(RoleName, Role)>);
+pub(super) type UserWithRoles = (UserName, Vec<(RoleName, Role)>);
 
 impl V2 {
     /// Applies the writes of an auth change. Each write increments the v2 index.
@@ -17,12 +17,14 @@ impl V2 {
     /// # Errors
     /// Returns an [`AuthError`], before anything is written, if a record to create already exists or a record to update
     /// or delete does not.
-    pub(super) fn store(
+    pub(super) fn apply_auth_writes(
         &mut self,
         writes: Vec<AuthWrite>,
         rows: &mut Vec<Row>,
     ) -> Result<(), AuthError> {
-        writes.iter().try_for_each(|write| self.check(write))?;
+        writes
+            .iter()
+            .try_for_each(|write| self.check_auth_write(write))?;
         for write in writes {
             self.meta.index += 1;
             match write {
@@ -30,20 +32,20 @@ impl V2 {
                     self.auth.enabled = enabled;
                     self.meta.auth_enabled = enabled;
                 }
-                AuthWrite::User(name, Put::Delete) => {
+                AuthWrite::User(name, RecordChange::Delete) => {
                     self.auth.users.remove(&name);
                     rows.push(Row::User(name, None));
                 }
-                AuthWrite::User(name, Put::Create(user) | Put::Update(user)) => {
-                    let user = self.user(&name, user);
+                AuthWrite::User(name, RecordChange::Create(user) | RecordChange::Update(user)) => {
+                    let user = self.user_record(&name, user);
                     self.auth.users.insert(name.clone(), user.clone());
                     rows.push(Row::User(name, Some(user)));
                 }
-                AuthWrite::Role(name, Put::Delete) => {
+                AuthWrite::Role(name, RecordChange::Delete) => {
                     self.auth.roles.remove(&name);
                     rows.push(Row::Role(name, None));
                 }
-                AuthWrite::Role(name, Put::Create(role) | Put::Update(role)) => {
+                AuthWrite::Role(name, RecordChange::Create(role) | RecordChange::Update(role)) => {
                     self.auth.roles.insert(name.clone(), role.clone());
                     rows.push(Row::Role(name, Some(role)));
                 }
@@ -52,17 +54,17 @@ impl V2 {
         Ok(())
     }
 
-    fn check(&self, write: &AuthWrite) -> Result<(), AuthError> {
+    fn check_auth_write(&self, write: &AuthWrite) -> Result<(), AuthError> {
         let (is_there, exists, missing) = match write {
             AuthWrite::Enabled(_) => return Ok(()),
             AuthWrite::User(name, put) => (
                 self.auth.users.contains_key(name),
-                matches!(put, Put::Create(_)).then(|| AuthError::UserExists(name.clone())),
+                matches!(put, RecordChange::Create(_)).then(|| AuthError::UserExists(name.clone())),
                 AuthError::NoUser(name.clone()),
             ),
             AuthWrite::Role(name, put) => (
                 self.auth.roles.contains_key(name),
-                matches!(put, Put::Create(_)).then(|| AuthError::RoleExists(name.clone())),
+                matches!(put, RecordChange::Create(_)).then(|| AuthError::RoleExists(name.clone())),
                 AuthError::NoRole(name.clone()),
             ),
         };
@@ -75,7 +77,7 @@ impl V2 {
 
     /// Builds the stored record of a user. An unchanged password keeps its index, so that requests that were just
     /// verified against it stay valid.
-    fn user(&self, name: &UserName, write: UserWrite) -> User {
+    fn user_record(&self, name: &UserName, write: UserWrite) -> User {
         let UserWrite { password, roles } = write;
         let known = self.auth.users.get(name);
         let known = known.filter(|known| known.password == password);
@@ -90,8 +92,8 @@ impl V2 {
     /// check the caller's permissions.
     ///
     /// # Errors
-    /// Returns [`Refusal::Auth`] if the change is not valid in this state.
-    pub fn plan(&self, change: &AuthChange) -> Result<Plan, Refusal> {
+    /// Returns [`V2Rejection::Auth`] if the change is not valid in this state.
+    pub fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, V2Rejection> {
         Ok(self.auth.plan(change)?)
     }
 
@@ -104,33 +106,37 @@ impl V2 {
     /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
     /// verified again.
-    pub fn check_admin(&self, caller: &Caller) -> Result<(), Refusal> {
+    pub fn check_admin(&self, caller: &Caller) -> Result<(), V2Rejection> {
         self.auth.check_admin(caller)
     }
 
     /// Returns all users with their roles, omitting roles that do not exist.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
     /// verified again.
-    pub fn users(&self, caller: &Caller) -> Result<Vec<Member>, Refusal> {
+    pub fn users(&self, caller: &Caller) -> Result<Vec<UserWithRoles>, V2Rejection> {
         self.auth.check_admin(caller)?;
-        let known = |name: &UserName| {
+        let with_roles = |name: &UserName| {
             let names = self.auth.roles_of(name).into_iter();
             let roles = names.filter_map(|role| Some((role.clone(), self.role_named(&role)?)));
             (name.clone(), roles.collect())
         };
-        Ok(self.auth.users.keys().map(known).collect())
+        Ok(self.auth.users.keys().map(with_roles).collect())
     }
 
     /// Returns one user with its roles. The caller must be an admin.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, [`AuthError::NoUser`] for an
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, [`AuthError::NoUser`] for an
     /// unknown user, and [`AuthError::NoRole`] if the user holds a role that does not exist.
-    pub fn user_named(&self, caller: &Caller, name: &UserName) -> Result<Member, Refusal> {
+    pub fn user_named(
+        &self,
+        caller: &Caller,
+        name: &UserName,
+    ) -> Result<UserWithRoles, V2Rejection> {
         self.auth.check_admin(caller)?;
         if !self.auth.users.contains_key(name) {
             return Err(AuthError::NoUser(name.clone()).into());
@@ -146,9 +152,9 @@ impl V2 {
     /// Returns all roles, including the built-in role `root`.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the caller is not an admin, and [`Refusal::Again`] if its password must be
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
     /// verified again.
-    pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, Refusal> {
+    pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, V2Rejection> {
         self.auth.check_admin(caller)?;
         let stored = self.auth.roles.iter();
         let mut roles: Vec<_> = stored
@@ -162,9 +168,9 @@ impl V2 {
     /// Returns one role. The caller must be an admin.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] or [`Refusal::Again`] if the caller is not authorised, and [`AuthError::NoRole`] for
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, and [`AuthError::NoRole`] for
     /// an unknown role.
-    pub fn role(&self, caller: &Caller, name: &RoleName) -> Result<Role, Refusal> {
+    pub fn role(&self, caller: &Caller, name: &RoleName) -> Result<Role, V2Rejection> {
         self.auth.check_admin(caller)?;
         let role = self.role_named(name);
         role.ok_or_else(|| AuthError::NoRole(name.clone()).into())

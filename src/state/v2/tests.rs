@@ -5,14 +5,14 @@ use crate::state::PasswordHash;
 use crate::state::name::{RoleName, UserName};
 
 /// A v2 state, together with the rows that a store would hold for it.
-struct World {
+struct V2Fixture {
     state: V2,
     stored: Image,
 }
 
 /// Starts at index 0, so that the first change has index 1.
-impl Default for World {
-    fn default() -> World {
+impl Default for V2Fixture {
+    fn default() -> V2Fixture {
         let meta = Meta {
             index: 0,
             ..Meta::default()
@@ -21,15 +21,15 @@ impl Default for World {
             meta,
             ..Image::default()
         };
-        World {
+        V2Fixture {
             state: V2::restore(stored.clone()),
             stored,
         }
     }
 }
 
-impl World {
-    fn apply(&mut self, caller: Caller, op: Op) -> Result<Done, Refusal> {
+impl V2Fixture {
+    fn apply(&mut self, caller: Caller, op: Op) -> Result<V2Response, V2Rejection> {
         let mut rows = Vec::new();
         let result = self.state.apply(Command { caller, op }, &mut rows);
         assert!(
@@ -45,13 +45,13 @@ impl World {
     /// Applies a write without a permission check, and formats the result.
     fn write(&mut self, write: KeyWrite) -> String {
         match self.apply(Caller::Decided, Op::Write(write)) {
-            Ok(Done::Written(event, _)) => shown(&event),
+            Ok(V2Response::Written(event, _)) => format_event(&event),
             Ok(other) => panic!("{other:?}"),
-            Err(refusal) => refusal.to_string(),
+            Err(error) => error.to_string(),
         }
     }
 
-    fn change(&mut self, change: AuthChange) -> Result<Done, Refusal> {
+    fn change(&mut self, change: AuthChange) -> Result<V2Response, V2Rejection> {
         self.apply(Caller::Guest, Op::Change(change))
     }
 
@@ -73,15 +73,15 @@ impl World {
     }
 
     /// Returns the first event from `index` on that a watch by `caller` receives.
-    fn told(
+    fn next_event(
         &self,
         caller: &Caller,
         keys: &str,
         recursive: bool,
         index: u64,
-    ) -> Result<Option<(u64, &Event)>, Refusal> {
+    ) -> Result<Option<(u64, &Event)>, V2Rejection> {
         let scope = Scope::new(keys, recursive).unwrap();
-        self.state.told(caller, &scope, index)
+        self.state.next_event(caller, &scope, index)
     }
 
     /// Returns a caller for the user `name`, verified against the user's current password.
@@ -111,7 +111,7 @@ fn put(key: &str, value: &'static str) -> KeyWrite {
     }
 }
 
-fn shown(event: &Event) -> String {
+fn format_event(event: &Event) -> String {
     let node = |node: &Node| {
         let value = match &node.content {
             Content::Directory => "dir".to_owned(),
@@ -129,8 +129,8 @@ fn shown(event: &Event) -> String {
 }
 
 #[test]
-fn keys_are_written_as_by_etcd() {
-    let mut world = World::default();
+fn key_writes_give_the_same_results_as_etcd() {
+    let mut fixture = V2Fixture::default();
     let when = |write: KeyWrite, exists, value: &'static str, index| KeyWrite {
         conditions: Conditions {
             exists,
@@ -178,89 +178,94 @@ fn keys_are_written_as_by_etcd() {
         (delete("/", true), "RootIsReadOnly: /"),
         (delete("/d/e", true), "NotFound: /d"),
     ] {
-        assert_eq!(world.write(write.clone()), expected, "{write:?}");
+        assert_eq!(fixture.write(write.clone()), expected, "{write:?}");
     }
-    assert_eq!(world.stored.nodes.len(), 0, "everything is gone");
+    assert_eq!(fixture.stored.nodes.len(), 0, "everything is gone");
 }
 
 #[test]
-fn a_directory_is_deleted_as_one_if_it_is_empty() {
-    let mut world = World::default();
-    world.write(put("/d/e", "1"));
+fn non_recursive_directory_delete_requires_an_empty_directory() {
+    let mut fixture = V2Fixture::default();
+    fixture.write(put("/d/e", "1"));
     let delete = |key| KeyWrite {
         directory: true,
         ..KeyWrite::new(Method::Delete, path(key))
     };
-    assert_eq!(world.write(delete("/d")), "NotEmpty: /d");
-    world.write(delete("/d/e"));
-    assert_eq!(world.write(delete("/d")), "Delete /d dir@1/1 → dir@3/1");
+    assert_eq!(fixture.write(delete("/d")), "NotEmpty: /d");
+    fixture.write(delete("/d/e"));
+    assert_eq!(fixture.write(delete("/d")), "Delete /d dir@1/1 → dir@3/1");
 }
 
 #[test]
-fn what_has_expired_goes_in_its_order_and_takes_along_what_stands_below() {
-    let mut world = World::default();
-    let until = |write, end| KeyWrite {
-        expires: Some(end),
+fn nodes_expire_in_time_order_together_with_their_descendants() {
+    let mut fixture = V2Fixture::default();
+    let until = |write, expiry| KeyWrite {
+        expires: Some(expiry),
         ..write
     };
-    world.write(until(put("/b", "1"), 20));
-    world.write(KeyWrite {
+    fixture.write(until(put("/b", "1"), 20));
+    fixture.write(KeyWrite {
         directory: true,
         ..until(put("/a", ""), 10)
     });
-    world.write(put("/a/x", "1"));
-    world.write(until(put("/c", "1"), 30));
+    fixture.write(put("/a/x", "1"));
+    fixture.write(until(put("/c", "1"), 30));
     // Setting the key again without a TTL clears its expiry.
-    world.write(until(put("/d", "1"), 15));
-    world.write(put("/d", "2"));
-    assert_eq!(world.state.next_end(), Some(10));
-    world.apply(Caller::Guest, Op::Expire(20)).unwrap();
-    let left: Vec<String> = world.stored.nodes.keys().map(Path::to_string).collect();
-    assert_eq!(left, ["/c", "/d"]);
+    fixture.write(until(put("/d", "1"), 15));
+    fixture.write(put("/d", "2"));
+    assert_eq!(fixture.state.next_expiry(), Some(10));
+    fixture.apply(Caller::Guest, Op::Expire(20)).unwrap();
+    let remaining: Vec<String> = fixture.stored.nodes.keys().map(Path::to_string).collect();
+    assert_eq!(remaining, ["/c", "/d"]);
     // A watcher of a key receives the expiry of its parent directory.
-    let told = |key| world.told(&Caller::Guest, key, false, 7).unwrap().unwrap();
-    let (at, event) = told("/a/x");
+    let next_event = |key| {
+        fixture
+            .next_event(&Caller::Guest, key, false, 7)
+            .unwrap()
+            .unwrap()
+    };
+    let (at, event) = next_event("/a/x");
     assert_eq!(
         (at, event.action, &event.path),
         (7, Action::Expire, &path("/a"))
     );
-    assert_eq!(told("/b").0, 8);
+    assert_eq!(next_event("/b").0, 8);
 }
 
 #[test]
-fn a_thousand_changes_are_told() {
-    let mut world = World::default();
+fn event_history_keeps_the_last_1000_events() {
+    let mut fixture = V2Fixture::default();
     for _ in 0..1002 {
         let (caller, op) = (Caller::Guest, Op::Write(put("/a", "v")));
         let mut rows = Vec::new();
-        world
+        fixture
             .state
             .apply(Command { caller, op }, &mut rows)
             .unwrap();
-        rows.into_iter().for_each(|row| world.stored.put(row));
+        rows.into_iter().for_each(|row| fixture.stored.put(row));
     }
-    let event = |index| world.told(&Caller::Guest, "/a", false, index);
-    let Err(Refusal::Key(cleared)) = event(2) else {
+    let event = |index| fixture.next_event(&Caller::Guest, "/a", false, index);
+    let Err(V2Rejection::Key(cleared)) = event(2) else {
         panic!("it is told no more");
     };
-    assert_eq!(cleared.fault, Fault::Cleared);
+    assert_eq!(cleared.fault, KeyErrorKind::Cleared);
     assert_eq!(
         cleared.cause,
         "the requested history has been cleared [3/2]"
     );
     assert_eq!(event(3).unwrap().unwrap().0, 3);
     assert_eq!(event(1003), Ok(None));
-    assert_eq!(world.stored.events.len(), 1000);
-    assert_eq!(V2::restore(world.stored.clone()), world.state);
+    assert_eq!(fixture.stored.events.len(), 1000);
+    assert_eq!(V2::restore(fixture.stored.clone()), fixture.state);
 }
 
 #[test]
-fn hidden_keys_are_not_told_to_those_who_watch_from_above() {
-    let mut world = World::default();
-    world.write(put("/a/_b/c", "1"));
+fn recursive_watch_on_an_ancestor_skips_hidden_keys() {
+    let mut fixture = V2Fixture::default();
+    fixture.write(put("/a/_b/c", "1"));
     let event = |watched, recursive| {
-        let told = world.told(&Caller::Guest, watched, recursive, 1);
-        told.unwrap()
+        let result = fixture.next_event(&Caller::Guest, watched, recursive, 1);
+        result.unwrap()
     };
     assert_eq!(event("/a", true), None);
     assert!(event("/a/_b", true).is_some());
@@ -269,88 +274,88 @@ fn hidden_keys_are_not_told_to_those_who_watch_from_above() {
 }
 
 #[test]
-fn rights_are_decided_where_the_entry_stands() {
-    let mut world = World::default();
-    let alice = world.user("alice", &["/a*"], &["/a*"]);
-    let bob = world.user("bob", &[], &["/a"]);
-    world
+fn permissions_are_checked_at_the_entrys_log_position() {
+    let mut fixture = V2Fixture::default();
+    let alice = fixture.user("alice", &["/a*"], &["/a*"]);
+    let bob = fixture.user("bob", &[], &["/a"]);
+    fixture
         .change(AuthChange::PutUser(user("root", &[])))
         .unwrap();
-    world.change(AuthChange::Enable).unwrap();
-    let root = world.caller("root");
+    fixture.change(AuthChange::Enable).unwrap();
+    let root = fixture.caller("root");
     let mut write = |caller: &Caller, key| {
-        let done = world.apply(caller.clone(), Op::Write(put(key, "v")));
-        done.map(|done| matches!(done, Done::Written(_, true)))
+        let result = fixture.apply(caller.clone(), Op::Write(put(key, "v")));
+        result.map(|result| matches!(result, V2Response::Written(_, true)))
     };
     // By default, the role `guest` allows everything.
     assert_eq!(write(&Caller::Guest, "/x"), Ok(true));
     assert_eq!(write(&alice, "/a1"), Ok(true));
-    assert_eq!(write(&alice, "/x"), Err(Refusal::Denied));
+    assert_eq!(write(&alice, "/x"), Err(V2Rejection::Denied));
     assert_eq!(
         write(&bob, "/a"),
         Ok(false),
         "who may only write learns nothing"
     );
     assert_eq!(write(&root, "/x"), Ok(true));
-    assert_eq!(write(&Caller::Unverified, "/x"), Err(Refusal::Again));
+    assert_eq!(write(&Caller::Unverified, "/x"), Err(V2Rejection::Again));
     assert_eq!(
         write(&Caller::Certificate("alice".into()), "/x"),
-        Err(Refusal::Denied)
+        Err(V2Rejection::Denied)
     );
     assert_eq!(write(&Caller::Certificate("nobody".into()), "/x"), Ok(true));
     let change = |change| Op::Change(change);
     let delete_guest = AuthChange::DeleteRole("guest".into());
-    let refused = world.apply(alice.clone(), change(delete_guest.clone()));
-    assert_eq!(refused, Err(Refusal::Denied));
-    world.apply(root.clone(), change(delete_guest)).unwrap();
-    let refused = world.apply(Caller::Guest, Op::Write(put("/x", "v")));
-    assert_eq!(refused, Err(Refusal::Denied));
+    let rejected = fixture.apply(alice.clone(), change(delete_guest.clone()));
+    assert_eq!(rejected, Err(V2Rejection::Denied));
+    fixture.apply(root.clone(), change(delete_guest)).unwrap();
+    let rejected = fixture.apply(Caller::Guest, Op::Write(put("/x", "v")));
+    assert_eq!(rejected, Err(V2Rejection::Denied));
     // A request whose password was verified before a password change must be retried.
-    let again = AuthChange::PutUser(UserChange {
+    let change_password = AuthChange::PutUser(UserChange {
         password: Some(PasswordHash("other".into())),
         ..user("alice", &[])
     });
-    world.apply(root, change(again)).unwrap();
-    let late = world.apply(alice, Op::Write(put("/a1", "v")));
-    assert_eq!(late, Err(Refusal::Again));
+    fixture.apply(root, change(change_password)).unwrap();
+    let late = fixture.apply(alice, Op::Write(put("/a1", "v")));
+    assert_eq!(late, Err(V2Rejection::Again));
 }
 
 #[test]
-fn a_listing_shows_what_could_be_read_alone() {
-    let mut world = World::default();
+fn listing_shows_only_children_that_the_caller_may_read() {
+    let mut fixture = V2Fixture::default();
     for key in ["/d/a", "/d/b", "/d/_c", "/d/e/f"] {
-        world.write(put(key, "v"));
+        fixture.write(put(key, "v"));
     }
-    let some = world.user("some", &["/d", "/d/b"], &[]);
-    let way = world.user("way", &["/d", "/d/e/*"], &[]);
-    let all = world.user("all", &["/d*"], &[]);
-    world
+    let some = fixture.user("some", &["/d", "/d/b"], &[]);
+    let nested = fixture.user("way", &["/d", "/d/e/*"], &[]);
+    let all = fixture.user("all", &["/d*"], &[]);
+    fixture
         .change(AuthChange::PutUser(user("root", &[])))
         .unwrap();
-    world.change(AuthChange::Enable).unwrap();
+    fixture.change(AuthChange::Enable).unwrap();
     let read = |caller: &Caller, recursive| {
         let scope = Scope::new("/d", recursive).unwrap();
-        let shown = world.state.read(caller, &scope)?;
+        let shown = fixture.state.read(caller, &scope)?;
         let names = shown.nodes.iter().map(|node| node.path.to_string());
-        Ok::<_, Refusal>(names.collect::<Vec<_>>())
+        Ok::<_, V2Rejection>(names.collect::<Vec<_>>())
     };
     assert_eq!(read(&some, false).unwrap(), ["/d/b"]);
-    assert_eq!(read(&way, false).unwrap(), ["/d/e"], "whose keys it may");
-    assert_eq!(read(&some, true), Err(Refusal::Denied));
+    assert_eq!(read(&nested, false).unwrap(), ["/d/e"], "whose keys it may");
+    assert_eq!(read(&some, true), Err(V2Rejection::Denied));
     assert_eq!(read(&all, true).unwrap(), ["/d/a", "/d/b", "/d/e"]);
 }
 
 /// The pattern `/d/*` covers `/d/` while that is a directory, but never a key `/d`.
 #[test]
-fn a_slash_opens_a_directory_and_no_key() {
-    let mut world = World::default();
-    world.write(put("/d/a", "v"));
-    let alice = world.user("alice", &["/d/*"], &["/d/*"]);
-    let writer = world.user("writer", &[], &["/d/*"]);
-    world
+fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
+    let mut fixture = V2Fixture::default();
+    fixture.write(put("/d/a", "v"));
+    let alice = fixture.user("alice", &["/d/*"], &["/d/*"]);
+    let writer = fixture.user("writer", &[], &["/d/*"]);
+    fixture
         .change(AuthChange::PutUser(user("root", &[])))
         .unwrap();
-    world.change(AuthChange::Enable).unwrap();
+    fixture.change(AuthChange::Enable).unwrap();
     let slash = |method, directory| KeyWrite {
         slash: true,
         directory,
@@ -358,55 +363,57 @@ fn a_slash_opens_a_directory_and_no_key() {
         value: "mine".into(),
         ..KeyWrite::new(method, path("/d"))
     };
-    let read = |world: &World, keys: &str, recursive| {
+    let read = |fixture: &V2Fixture, keys: &str, recursive| {
         let scope = Scope::new(keys, recursive).unwrap();
-        world.state.read(&alice, &scope).map(drop)
+        fixture.state.read(&alice, &scope).map(drop)
     };
     for recursive in [false, true] {
-        assert_eq!(read(&world, "/d/", recursive), Ok(()));
-        assert_eq!(read(&world, "/d", recursive), Err(Refusal::Denied));
+        assert_eq!(read(&fixture, "/d/", recursive), Ok(()));
+        assert_eq!(read(&fixture, "/d", recursive), Err(V2Rejection::Denied));
     }
-    let began = world.state.index() + 1;
-    let write = |world: &mut World, write| {
-        let done = world.apply(alice.clone(), Op::Write(write));
-        done.map(drop)
+    let start_index = fixture.state.index() + 1;
+    let write = |fixture: &mut V2Fixture, write| {
+        let result = fixture.apply(alice.clone(), Op::Write(write));
+        result.map(drop)
     };
-    assert_eq!(write(&mut world, slash(Method::Post, false)), Ok(()));
+    assert_eq!(write(&mut fixture, slash(Method::Post, false)), Ok(()));
     assert_eq!(
-        write(&mut world, slash(Method::Put, false)),
-        Err(Refusal::Denied)
+        write(&mut fixture, slash(Method::Put, false)),
+        Err(V2Rejection::Denied)
     );
-    assert_eq!(write(&mut world, slash(Method::Delete, false)), Ok(()));
-    assert_eq!(write(&mut world, slash(Method::Put, true)), Ok(()));
-    assert_eq!(write(&mut world, slash(Method::Delete, false)), Ok(()));
+    assert_eq!(write(&mut fixture, slash(Method::Delete, false)), Ok(()));
+    assert_eq!(write(&mut fixture, slash(Method::Put, true)), Ok(()));
+    assert_eq!(write(&mut fixture, slash(Method::Delete, false)), Ok(()));
     // Once `/d` is a key, the user can neither read, watch nor change it.
     assert_eq!(
-        world.write(put("/d", "secret")).split(' ').next(),
+        fixture.write(put("/d", "secret")).split(' ').next(),
         Some("Set")
     );
-    assert_eq!(read(&world, "/d/", false), Err(Refusal::Denied));
+    assert_eq!(read(&fixture, "/d/", false), Err(V2Rejection::Denied));
     for directory in [false, true] {
         for method in [Method::Put, Method::Post, Method::Delete] {
-            let refused = write(&mut world, slash(method, directory));
-            assert_eq!(refused, Err(Refusal::Denied), "{method:?} {directory}");
+            let rejected = write(&mut fixture, slash(method, directory));
+            assert_eq!(rejected, Err(V2Rejection::Denied), "{method:?} {directory}");
         }
     }
-    world.write(KeyWrite::new(Method::Delete, path("/d")));
-    let mut told = Vec::new();
-    let mut next = began;
-    while let Some((at, event)) = world.told(&alice, "/d/", true, next).unwrap() {
-        told.push(event.action);
+    fixture.write(KeyWrite::new(Method::Delete, path("/d")));
+    let mut actions = Vec::new();
+    let mut next = start_index;
+    while let Some((at, event)) = fixture.next_event(&alice, "/d/", true, next).unwrap() {
+        actions.push(event.action);
         next = at + 1;
     }
     use Action::{Create, Delete, Set};
-    assert_eq!(told, [Create, Delete, Set, Delete]);
-    let refused = world.told(&writer, "/d/", true, began).map(drop);
-    assert_eq!(refused, Err(Refusal::Denied));
+    assert_eq!(actions, [Create, Delete, Set, Delete]);
+    let rejected = fixture
+        .next_event(&writer, "/d/", true, start_index)
+        .map(drop);
+    assert_eq!(rejected, Err(V2Rejection::Denied));
 }
 
 #[test]
-fn roles_of_users_change_by_what_is_granted_and_revoked() {
-    let mut world = World::default();
+fn user_roles_are_changed_by_grant_and_revoke() {
+    let mut fixture = V2Fixture::default();
     let change = |grant: &[&str], revoke: &[&str]| {
         let names = |names: &[&str]| names.iter().map(|&name| name.into()).collect();
         AuthChange::PutUser(UserChange {
@@ -417,38 +424,44 @@ fn roles_of_users_change_by_what_is_granted_and_revoked() {
         })
     };
     let (u, r) = (UserName::from("u"), RoleName::from("r"));
-    let refused = |error: AuthError| Err(Refusal::Auth(error));
+    let rejected = |error: AuthError| Err(V2Rejection::Auth(error));
     assert_eq!(
-        world.change(change(&["r"], &[])),
-        refused(AuthError::NoUser(u.clone()))
+        fixture.change(change(&["r"], &[])),
+        rejected(AuthError::NoUser(u.clone()))
     );
-    let new = world.change(AuthChange::PutUser(user("u", &[])));
-    let answer = |roles, is_new| Ok(Done::Changed(AuthAnswer::User(u.clone(), roles, is_new)));
-    assert_eq!(new, answer(None, true));
+    let new = fixture.change(AuthChange::PutUser(user("u", &[])));
+    let response = |roles, is_new| {
+        Ok(V2Response::Changed(AuthChangeResponse::User(
+            u.clone(),
+            roles,
+            is_new,
+        )))
+    };
+    assert_eq!(new, response(None, true));
     assert_eq!(
-        world.change(change(&["s", "r"], &[])),
-        answer(Some(vec![r.clone(), "s".into()]), false)
+        fixture.change(change(&["s", "r"], &[])),
+        response(Some(vec![r.clone(), "s".into()]), false)
     );
-    let again = refused(AuthError::RoleIsGranted(r.clone(), u.clone()));
-    assert_eq!(world.change(change(&["t", "r"], &[])), again);
+    let again = rejected(AuthError::RoleIsGranted(r.clone(), u.clone()));
+    assert_eq!(fixture.change(change(&["t", "r"], &[])), again);
     assert_eq!(
-        world.change(change(&[], &["t"])),
-        refused(AuthError::RoleNotGranted("t".into(), u.clone()))
+        fixture.change(change(&[], &["t"])),
+        rejected(AuthError::RoleNotGranted("t".into(), u.clone()))
     );
     assert_eq!(
-        world.change(change(&[], &[])),
-        refused(AuthError::UserUnchanged)
+        fixture.change(change(&[], &[])),
+        rejected(AuthError::UserUnchanged)
     );
     assert_eq!(
-        world.change(change(&["t"], &["t", "s"])),
-        answer(Some(vec![r]), false)
+        fixture.change(change(&["t"], &["t", "s"])),
+        response(Some(vec![r]), false)
     );
 }
 
 #[test]
-fn what_a_member_found_out_is_written_as_it_is() {
-    let mut world = World::default();
-    world.user("u", &["/a"], &[]);
+fn planned_auth_writes_overwrite_concurrent_changes_as_in_etcd() {
+    let mut fixture = V2Fixture::default();
+    fixture.user("u", &["/a"], &[]);
     let revoke = |pattern: &str| {
         AuthChange::PutRole(RoleChange {
             name: "u".into(),
@@ -459,7 +472,7 @@ fn what_a_member_found_out_is_written_as_it_is() {
             ..RoleChange::default()
         })
     };
-    let found = world.state.plan(&revoke("/a")).unwrap();
+    let plan = fixture.state.plan(&revoke("/a")).unwrap();
     let grant = RoleChange {
         name: "u".into(),
         grant: Some(Role {
@@ -468,16 +481,16 @@ fn what_a_member_found_out_is_written_as_it_is() {
         }),
         ..RoleChange::default()
     };
-    world.change(AuthChange::PutRole(grant)).unwrap();
-    let refused = world.apply(Caller::Guest, Op::Store(found.writes.clone()));
+    fixture.change(AuthChange::PutRole(grant)).unwrap();
+    let rejected = fixture.apply(Caller::Guest, Op::Store(plan.writes.clone()));
     assert_eq!(
-        refused,
-        Err(Refusal::Denied),
+        rejected,
+        Err(V2Rejection::Denied),
         "only members say what is to be stored"
     );
-    world
-        .apply(Caller::Decided, Op::Store(found.writes))
+    fixture
+        .apply(Caller::Decided, Op::Store(plan.writes))
         .unwrap();
-    let role = world.state.role(&Caller::Guest, &"u".into()).unwrap();
+    let role = fixture.state.role(&Caller::Guest, &"u".into()).unwrap();
     assert_eq!(role.read, Some(vec![]), "the grant is lost, as with etcd");
 }

@@ -1,22 +1,22 @@
 //! The tree of v2 keys and directories, indexed by path and by expiry time.
 
+use super::error::KeyErrorKind;
 use super::path::Path;
 use super::record::{Content, Node};
-use super::refusal::Fault;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// All v2 nodes except the root, which always exists.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Tree {
+pub(super) struct NodeTree {
     nodes: OrdMap<Path, Node>,
     /// The nodes that have a TTL, ordered by expiry time.
-    ends: OrdSet<(i64, Path)>,
+    by_expiry: OrdSet<(i64, Path)>,
 }
 
 /// A failed path lookup: the kind of error and the path at which it occurred.
-pub(super) type Misplaced = (Fault, Path);
+pub(super) type PathError = (KeyErrorKind, Path);
 
 const ROOT: Node = Node {
     content: Content::Directory,
@@ -25,9 +25,9 @@ const ROOT: Node = Node {
     expires: None,
 };
 
-impl Tree {
-    pub(super) fn restore(nodes: BTreeMap<Path, Node>) -> Tree {
-        let mut tree = Tree::default();
+impl NodeTree {
+    pub(super) fn restore(nodes: BTreeMap<Path, Node>) -> NodeTree {
+        let mut tree = NodeTree::default();
         for (path, node) in nodes {
             tree.put(path, node);
         }
@@ -40,18 +40,18 @@ impl Tree {
 
     /// Returns the node at `path`. On failure, the error names the first prefix of the path that is missing or is not a
     /// directory.
-    pub(super) fn find(&self, path: &Path) -> Result<Node, Misplaced> {
+    pub(super) fn find(&self, path: &Path) -> Result<Node, PathError> {
         let mut found = ROOT;
-        let mut above = Path::root();
-        for step in path.way() {
+        let mut parent = Path::root();
+        for step in path.ancestors_and_self() {
             if !found.is_directory() {
-                return Err((Fault::NotADirectory, above));
+                return Err((KeyErrorKind::NotADirectory, parent));
             }
             let Some(node) = self.nodes.get(&step) else {
-                return Err((Fault::NotFound, step));
+                return Err((KeyErrorKind::NotFound, step));
             };
             found = node.clone();
-            above = step;
+            parent = step;
         }
         Ok(found)
     }
@@ -63,14 +63,14 @@ impl Tree {
     }
 
     /// Returns the ancestor directories of `path` that do not exist yet, from the top down.
-    pub(super) fn missing_above(&self, path: &Path) -> Result<Vec<Path>, Misplaced> {
-        let mut way: Vec<Path> = path.way().collect();
-        way.pop();
+    pub(super) fn missing_ancestors(&self, path: &Path) -> Result<Vec<Path>, PathError> {
+        let mut ancestors: Vec<Path> = path.ancestors_and_self().collect();
+        ancestors.pop();
         let mut missing = Vec::new();
-        for step in way {
+        for step in ancestors {
             match self.nodes.get(&step) {
                 Some(node) if node.is_directory() => {}
-                Some(_) => return Err((Fault::NotADirectory, step)),
+                Some(_) => return Err((KeyErrorKind::NotADirectory, step)),
                 None => missing.push(step),
             }
         }
@@ -79,27 +79,27 @@ impl Tree {
 
     pub(super) fn put(&mut self, path: Path, node: Node) {
         self.remove(&path);
-        if let Some(end) = node.expires {
-            self.ends.insert((end, path.clone()));
+        if let Some(expiry) = node.expires {
+            self.by_expiry.insert((expiry, path.clone()));
         }
         self.nodes.insert(path, node);
     }
 
     pub(super) fn remove(&mut self, path: &Path) {
         let node = self.nodes.remove(path);
-        if let Some(end) = node.and_then(|node| node.expires) {
-            self.ends.remove(&(end, path.clone()));
+        if let Some(expiry) = node.and_then(|node| node.expires) {
+            self.by_expiry.remove(&(expiry, path.clone()));
         }
     }
 
     /// Returns the expiry time and path of the node that expires first.
-    pub(super) fn next_end(&self) -> Option<&(i64, Path)> {
-        self.ends.get_min()
+    pub(super) fn next_expiry(&self) -> Option<&(i64, Path)> {
+        self.by_expiry.get_min()
     }
 
     /// Returns the paths of all descendants of `path`.
-    pub(super) fn below(&self, path: &Path) -> Vec<Path> {
-        let first = path.inside();
+    pub(super) fn descendants(&self, path: &Path) -> Vec<Path> {
+        let first = path.child_prefix();
         let range = self
             .nodes
             .range::<_, [u8]>((Bound::Excluded(first.as_slice()), Bound::Unbounded));
@@ -113,20 +113,20 @@ impl Tree {
         &'a self,
         path: &Path,
     ) -> impl Iterator<Item = (&'a Path, &'a Node)> {
-        let inside = path.inside();
-        let mut from = Bound::Excluded(inside.clone());
+        let prefix = path.child_prefix();
+        let mut from = Bound::Excluded(prefix.clone());
         std::iter::from_fn(move || {
             loop {
                 let start = from.as_ref().map(Vec::as_slice);
                 let mut rest = self.nodes.range::<_, [u8]>((start, Bound::Unbounded));
                 let (found, node) = rest.next()?;
-                let name = found.as_bytes().strip_prefix(inside.as_slice())?;
+                let name = found.as_bytes().strip_prefix(prefix.as_slice())?;
                 let Some(length) = name.iter().position(|byte| *byte == b'/') else {
                     from = Bound::Excluded(found.as_bytes().to_vec());
                     return Some((found, node));
                 };
                 // Skip all descendants of that child: `0` is the byte after `/`.
-                from = Bound::Included([&inside, &name[..length], b"0"].concat());
+                from = Bound::Included([&prefix, &name[..length], b"0"].concat());
             }
         })
     }
@@ -136,8 +136,8 @@ impl Tree {
 mod tests {
     use super::*;
 
-    fn tree(paths: &[&str]) -> Tree {
-        let mut tree = Tree::default();
+    fn tree(paths: &[&str]) -> NodeTree {
+        let mut tree = NodeTree::default();
         for text in paths {
             let path = Path::new(text).unwrap();
             let content = match text.ends_with('/') {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn children_are_those_directly_below() {
+    fn children_lists_only_direct_children() {
         let tree = tree(&[
             "/a/", "/a/b", "/a/c/", "/a/c-d", "/a/c/e", "/a/c0", "/a-b", "/ab",
         ]);
@@ -163,19 +163,25 @@ mod tests {
         assert_eq!(children("/a"), ["/a/b", "/a/c", "/a/c-d", "/a/c0"]);
         assert_eq!(children("/a/c"), ["/a/c/e"]);
         assert_eq!(children("/a/b"), [""; 0]);
-        assert_eq!(tree.below(&Path::new("/a").unwrap()).len(), 5);
-        assert_eq!(tree.below(&Path::root()).len(), 8);
+        assert_eq!(tree.descendants(&Path::new("/a").unwrap()).len(), 5);
+        assert_eq!(tree.descendants(&Path::root()).len(), 8);
     }
 
     #[test]
-    fn what_speaks_against_a_place_is_the_first_on_the_way() {
+    fn failed_lookup_reports_the_first_bad_path_prefix() {
         let tree = tree(&["/a/", "/a/b"]);
         let find = |text: &str| tree.find(&Path::new(text).unwrap()).map(drop);
-        let place = |text: &str| Path::new(text).unwrap();
+        let parse = |text: &str| Path::new(text).unwrap();
         assert_eq!(find("/a/b"), Ok(()));
-        assert_eq!(find("/a/c/d/e"), Err((Fault::NotFound, place("/a/c"))));
-        assert_eq!(find("/a/b/c"), Err((Fault::NotADirectory, place("/a/b"))));
-        let missing = tree.missing_above(&place("/x/y/z"));
-        assert_eq!(missing, Ok(vec![place("/x"), place("/x/y")]));
+        assert_eq!(
+            find("/a/c/d/e"),
+            Err((KeyErrorKind::NotFound, parse("/a/c")))
+        );
+        assert_eq!(
+            find("/a/b/c"),
+            Err((KeyErrorKind::NotADirectory, parse("/a/b")))
+        );
+        let missing = tree.missing_ancestors(&parse("/x/y/z"));
+        assert_eq!(missing, Ok(vec![parse("/x"), parse("/x/y")]));
     }
 }

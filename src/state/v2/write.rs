@@ -2,9 +2,9 @@
 
 use super::V2;
 use super::command::{KeyWrite, Method};
+use super::error::{KeyError, KeyErrorKind};
 use super::path::Path;
 use super::record::{Action, Content, Event, Node, Row, text};
-use super::refusal::{Fault, KeyError};
 
 impl V2 {
     /// Executes a write, and appends the changed rows to `rows`.
@@ -15,7 +15,7 @@ impl V2 {
     ) -> Result<Event, KeyError> {
         let is_post = write.method == Method::Post;
         if write.path.is_root() && !is_post {
-            return Err(self.error(Fault::RootIsReadOnly, &write.path));
+            return Err(self.error(KeyErrorKind::RootIsReadOnly, &write.path));
         }
         let action = write.action();
         match action {
@@ -34,24 +34,24 @@ impl V2 {
 
     /// Deletes all nodes that have expired by `now`, earliest first.
     pub(super) fn expire(&mut self, now: i64, rows: &mut Vec<Row>) {
-        while let Some((end, path)) = self.tree.next_end().cloned() {
-            if end > now {
+        while let Some((expiry, path)) = self.tree.next_expiry().cloned() {
+            if expiry > now {
                 return;
             }
             let node = self.tree.find(&path);
             let node = node.expect("what ends is in the tree, and so is all above it");
-            self.end(Action::Expire, path, node, rows);
+            self.remove_subtree(Action::Expire, path, node, rows);
         }
     }
 
     fn set(&mut self, write: &KeyWrite, rows: &mut Vec<Row>) -> Result<Event, KeyError> {
         let before = match self.tree.find(&write.path) {
             Ok(node) => Some(node),
-            Err((Fault::NotFound, _)) if !write.refresh => None,
-            Err((fault, place)) => return Err(self.error(fault, &place)),
+            Err((KeyErrorKind::NotFound, _)) if !write.refresh => None,
+            Err((fault, error_path)) => return Err(self.error(fault, &error_path)),
         };
         if before.as_ref().is_some_and(Node::is_directory) {
-            return Err(self.error(Fault::NotAFile, &write.path));
+            return Err(self.error(KeyErrorKind::NotAFile, &write.path));
         }
         self.put_new(write, write.path.clone(), Action::Set, before, rows)
     }
@@ -63,9 +63,11 @@ impl V2 {
         rows: &mut Vec<Row>,
     ) -> Result<Event, KeyError> {
         match self.tree.find(&path) {
-            Ok(_) => Err(self.error(Fault::Exists, &path)),
-            Err((Fault::NotFound, _)) => self.put_new(write, path, Action::Create, None, rows),
-            Err((fault, place)) => Err(self.error(fault, &place)),
+            Ok(_) => Err(self.error(KeyErrorKind::Exists, &path)),
+            Err((KeyErrorKind::NotFound, _)) => {
+                self.put_new(write, path, Action::Create, None, rows)
+            }
+            Err((fault, error_path)) => Err(self.error(fault, &error_path)),
         }
     }
 
@@ -78,8 +80,8 @@ impl V2 {
         before: Option<Node>,
         rows: &mut Vec<Row>,
     ) -> Result<Event, KeyError> {
-        let missing = self.tree.missing_above(&path);
-        let missing = missing.map_err(|(fault, place)| self.error(fault, &place))?;
+        let missing = self.tree.missing_ancestors(&path);
+        let missing = missing.map_err(|(fault, error_path)| self.error(fault, &error_path))?;
         let index = self.meta.index + 1;
         let node = |content, expires| Node {
             content,
@@ -97,7 +99,7 @@ impl V2 {
         };
         let node = node(content, write.expires);
         self.put(path.clone(), node.clone(), rows);
-        Ok(self.happened(write.refresh, action, path, node, before, rows))
+        Ok(self.record_event(write.refresh, action, path, node, before, rows))
     }
 
     /// Updates an existing node.
@@ -111,7 +113,7 @@ impl V2 {
         let before = self.existing(path)?;
         let compares = action == Action::CompareAndSwap;
         if before.is_directory() && (compares || !write.value.is_empty()) {
-            return Err(self.error(Fault::NotAFile, path));
+            return Err(self.error(KeyErrorKind::NotAFile, path));
         }
         if compares {
             self.compare(write, &before)?;
@@ -142,7 +144,7 @@ impl V2 {
             },
             rows,
         );
-        Ok(self.happened(
+        Ok(self.record_event(
             write.refresh,
             action,
             path.clone(),
@@ -163,23 +165,34 @@ impl V2 {
         let before = self.existing(path)?;
         if before.is_directory() {
             if compares || !(write.directory || write.recursive) {
-                return Err(self.error(Fault::NotAFile, path));
+                return Err(self.error(KeyErrorKind::NotAFile, path));
             }
             if !write.recursive && self.tree.children(path).next().is_some() {
-                return Err(self.error(Fault::NotEmpty, path));
+                return Err(self.error(KeyErrorKind::NotEmpty, path));
             }
         }
         if compares {
             self.compare(write, &before)?;
         }
-        Ok(self.end(action, path.clone(), before, rows))
+        Ok(self.remove_subtree(action, path.clone(), before, rows))
     }
 
     /// Removes a node and all of its descendants.
-    fn end(&mut self, action: Action, path: Path, before: Node, rows: &mut Vec<Row>) -> Event {
-        for gone in self.tree.below(&path).into_iter().chain([path.clone()]) {
-            self.tree.remove(&gone);
-            rows.push(Row::Node(gone, None));
+    fn remove_subtree(
+        &mut self,
+        action: Action,
+        path: Path,
+        before: Node,
+        rows: &mut Vec<Row>,
+    ) -> Event {
+        for removed in self
+            .tree
+            .descendants(&path)
+            .into_iter()
+            .chain([path.clone()])
+        {
+            self.tree.remove(&removed);
+            rows.push(Row::Node(removed, None));
         }
         let content = match before.content {
             Content::Directory => Content::Directory,
@@ -191,28 +204,28 @@ impl V2 {
             modified: self.meta.index + 1,
             expires: None,
         };
-        self.happened(false, action, path, node, Some(before), rows)
+        self.record_event(false, action, path, node, Some(before), rows)
     }
 
     fn existing(&self, path: &Path) -> Result<Node, KeyError> {
         let found = self.tree.find(path);
-        found.map_err(|(fault, place)| self.error(fault, &place))
+        found.map_err(|(fault, error_path)| self.error(fault, &error_path))
     }
 
     /// Checks the value and index conditions. A mismatch is reported in etcd's format: expected before actual, and
     /// value before index.
     fn compare(&self, write: &KeyWrite, node: &Node) -> Result<(), KeyError> {
         let (value, index) = (&write.conditions.value, write.conditions.index);
-        let mut wrong = Vec::new();
+        let mut mismatches = Vec::new();
         if !value.is_empty() && *value != node.value() {
-            wrong.push(format!("[{} != {}]", text(value), text(&node.value())));
+            mismatches.push(format!("[{} != {}]", text(value), text(&node.value())));
         }
         if index != 0 && index != node.modified {
-            wrong.push(format!("[{index} != {}]", node.modified));
+            mismatches.push(format!("[{index} != {}]", node.modified));
         }
-        match wrong.is_empty() {
+        match mismatches.is_empty() {
             true => Ok(()),
-            false => Err(self.error(Fault::CompareFailed, wrong.join(" "))),
+            false => Err(self.error(KeyErrorKind::CompareFailed, mismatches.join(" "))),
         }
     }
 
@@ -223,7 +236,7 @@ impl V2 {
 
     /// Increments the v2 index and builds the event. Unless `silent` is set (for a refresh), the event is added to the
     /// history.
-    fn happened(
+    fn record_event(
         &mut self,
         silent: bool,
         action: Action,
@@ -240,12 +253,12 @@ impl V2 {
             previous,
         };
         if !silent {
-            self.history.tell(&mut self.meta, event.clone(), rows);
+            self.history.append(&mut self.meta, event.clone(), rows);
         }
         event
     }
 
-    pub(super) fn error(&self, fault: Fault, cause: impl ToString) -> KeyError {
+    pub(super) fn error(&self, fault: KeyErrorKind, cause: impl ToString) -> KeyError {
         KeyError {
             fault,
             cause: cause.to_string(),

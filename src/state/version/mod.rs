@@ -72,17 +72,17 @@ impl Display for Version {
 /// Error returned when a string is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a version such as 0.1")]
-pub struct NotAVersion;
+pub struct ParseVersionError;
 
 impl FromStr for Version {
-    type Err = NotAVersion;
+    type Err = ParseVersionError;
 
     /// Parses `0.1` or `0.1.0`. The patch number is ignored.
-    fn from_str(text: &str) -> Result<Version, NotAVersion> {
+    fn from_str(text: &str) -> Result<Version, ParseVersionError> {
         let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
         match numbers.as_deref() {
             Ok(&[major, minor] | &[major, minor, _]) => Ok(Version::new(major, minor)),
-            _ => Err(NotAVersion),
+            _ => Err(ParseVersionError),
         }
     }
 }
@@ -92,13 +92,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_current_version_is_that_of_the_release() {
+    fn current_version_matches_the_crate_version() {
         let release = env!("CARGO_PKG_VERSION").parse();
         assert_eq!(release, Ok(Version::CURRENT));
     }
 
     #[test]
-    fn versions_are_read_as_they_are_written_and_ordered_by_their_numbers() {
+    fn versions_round_trip_and_sort_numerically() {
         let versions = ["0.1", "0.2", "0.10", "1.0", "1.2"].map(|text| text.parse().unwrap());
         assert!(versions.is_sorted());
         assert!(versions.map(Version::number).is_sorted());
@@ -107,7 +107,7 @@ mod tests {
             assert_eq!(Version::from_number(version.number()), version);
         }
         for wrong in ["", "0", "0.1.2.3", "v0.1", "0.-1", "0.99999"] {
-            assert_eq!(wrong.parse::<Version>(), Err(NotAVersion), "{wrong}");
+            assert_eq!(wrong.parse::<Version>(), Err(ParseVersionError), "{wrong}");
         }
     }
 }

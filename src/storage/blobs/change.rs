@@ -1,6 +1,6 @@
 //! The blobs that one store transaction writes and releases.
 
-use super::{BlobRef, Blobs};
+use super::{BlobFile, BlobRef};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::io;
@@ -10,9 +10,9 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// The blob writes and releases of one store transaction. Dropping it without a commit rolls them back.
 pub(in crate::storage) struct BlobChange {
-    blobs: Blobs,
+    blobs: BlobFile,
     /// References held by rows that the transaction writes.
-    taken: Vec<BlobRef>,
+    acquired: Vec<BlobRef>,
     /// References held by rows that the transaction removes.
     freed: Vec<BlobRef>,
     /// The last blob that the transaction wrote.
@@ -25,11 +25,11 @@ pub(in crate::storage) struct BlobChange {
 }
 
 impl BlobChange {
-    pub(super) fn new(blobs: Blobs) -> BlobChange {
-        blobs.state().space.look_for_room();
+    pub(super) fn new(blobs: BlobFile) -> BlobChange {
+        blobs.state().space.maybe_reuse_gaps();
         BlobChange {
             blobs,
-            taken: Vec::new(),
+            acquired: Vec::new(),
             freed: Vec::new(),
             last: None,
             witness: None,
@@ -46,7 +46,7 @@ impl BlobChange {
         let offset = self.blobs.state().space.allocate(bytes.len() as u64);
         let blob = BlobRef::new(offset, bytes);
         let blob = blob.ok_or_else(|| io::Error::other("a value of more than 4 GiB"))?;
-        self.taken.push(blob);
+        self.acquired.push(blob);
         self.last = Some(blob);
         let follows = self.buffer_at + self.buffer.len() as u64 == offset;
         if !follows || self.buffer.len() + bytes.len() > BUFFER_BYTES {
@@ -71,8 +71,8 @@ impl BlobChange {
         index: u64,
         bytes: &Bytes,
     ) -> io::Result<BlobRef> {
-        let blob = self.share(bytes)?;
-        self.blobs.state().sources.add(index, bytes, blob);
+        let blob = self.share_or_write(bytes)?;
+        self.blobs.state().entry_locations.add(index, bytes, blob);
         Ok(blob)
     }
 
@@ -80,21 +80,21 @@ impl BlobChange {
     ///
     /// # Errors
     /// Returns an I/O error if the write fails.
-    pub(in crate::storage) fn share(&mut self, value: &Bytes) -> io::Result<BlobRef> {
+    pub(in crate::storage) fn share_or_write(&mut self, value: &Bytes) -> io::Result<BlobRef> {
         let state = self.blobs.state();
-        let known = state.sources.find(value);
+        let known = state.entry_locations.find(value);
         drop(state);
         if let Some(blob) = known.and_then(|offset| BlobRef::new(offset, value)) {
-            self.take(blob);
+            self.add_reference(blob);
             return Ok(blob);
         }
         self.write(value)
     }
 
     /// Records that one more row refers to the bytes of `blob`.
-    pub(super) fn take(&mut self, blob: BlobRef) {
-        self.blobs.state().space.take(blob);
-        self.taken.push(blob);
+    pub(super) fn add_reference(&mut self, blob: BlobRef) {
+        self.blobs.state().space.add_reference(blob);
+        self.acquired.push(blob);
     }
 
     /// Records that a row which referred to `blob` has been removed.
@@ -110,7 +110,7 @@ impl BlobChange {
         let (last, old) = (self.last.or(state.last), state.witness);
         drop(state);
         let last = last?;
-        self.take(last);
+        self.add_reference(last);
         old.into_iter().for_each(|old| self.free(old));
         self.witness = Some(last);
         self.witness
@@ -137,26 +137,26 @@ impl BlobChange {
     /// Completes the change after its transaction has committed. `synced` is whether the store was synced, and
     /// `applied` is the applied index that the transaction stored, if any.
     pub(in crate::storage) fn committed(mut self, synced: bool, applied: Option<u64>) {
-        self.taken.clear();
+        self.acquired.clear();
         let mut state = self.blobs.state();
         state.freed.append(&mut self.freed);
         state.last = self.last.or(state.last);
         state.witness = self.witness.or(state.witness);
         if let Some(applied) = applied {
-            state.sources.applied(applied);
+            state.entry_locations.release_applied(applied);
         }
         if synced {
-            state.synced();
+            state.on_store_synced();
         }
     }
 
     /// Keeps the written blobs allocated although no row refers to them yet. A later change must free the returned
     /// references.
-    pub(in crate::storage) fn hold(mut self) -> Vec<BlobRef> {
+    pub(in crate::storage) fn into_held_refs(mut self) -> Vec<BlobRef> {
         let mut state = self.blobs.state();
         state.last = self.last.or(state.last);
         drop(state);
-        std::mem::take(&mut self.taken)
+        std::mem::take(&mut self.acquired)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -171,15 +171,15 @@ impl BlobChange {
 
 impl Drop for BlobChange {
     fn drop(&mut self) {
-        if self.taken.is_empty() {
+        if self.acquired.is_empty() {
             return;
         }
         let mut state = self.blobs.state();
         // Some known entry locations may point to the blobs that are freed here. It is unknown which ones, so drop them
         // all.
-        state.sources.applied(u64::MAX);
-        for blob in self.taken.drain(..) {
-            state.space.give_back(blob);
+        state.entry_locations.release_applied(u64::MAX);
+        for blob in self.acquired.drain(..) {
+            state.space.release(blob);
         }
     }
 }

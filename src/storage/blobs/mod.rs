@@ -5,24 +5,24 @@
 //! A row whose data is in this file starts with a [`BlobRef`]. A blob's space is reused once no row refers to it, the
 //! store has been synced in that state, and no reader holds an older state.
 
+mod allocator;
 mod change;
-mod closing;
+mod close_guard;
+mod entry_locations;
 mod packing;
 mod reference;
-mod sources;
-mod space;
 
 pub(super) use change::BlobChange;
-pub(super) use closing::Closing;
-pub(super) use packing::Packing;
+pub(super) use close_guard::BlobCloseGuard;
+pub(super) use packing::BlobPacker;
 pub(super) use reference::{BlobRef, join, split};
 
 use super::StorageError;
+use allocator::BlobAllocator;
 use bytes::Bytes;
+use entry_locations::EntryLocations;
 use raft::eraftpb::Entry;
 use redb::StorageBackend;
-use sources::Sources;
-use space::Space;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -42,7 +42,7 @@ const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
 /// Returns whether the journal should refer to `entries` in the blob file instead of holding them inline.
-pub(super) fn go_by_reference(entries: &[Entry]) -> bool {
+pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
     let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
     large.sum::<usize>() >= BY_REFERENCE_BYTES_MIN
@@ -50,18 +50,18 @@ pub(super) fn go_by_reference(entries: &[Entry]) -> bool {
 
 /// The open blob file, which holds large values and log entries. Clones refer to the same file.
 #[derive(Clone, Debug)]
-pub(super) struct Blobs(Arc<Shared>);
+pub(super) struct BlobFile(Arc<BlobFileInner>);
 
 #[derive(Debug)]
-struct Shared {
+struct BlobFileInner {
     file: Box<dyn StorageBackend>,
     /// Locked by the single writer, and briefly when a reader is created.
-    state: Mutex<State>,
+    state: Mutex<BlobFileState>,
 }
 
 #[derive(Debug)]
-struct State {
-    space: Space,
+struct BlobFileState {
+    space: BlobAllocator,
     /// File length in bytes.
     len: u64,
     /// Whether anything was written since the last sync of this file.
@@ -75,7 +75,7 @@ struct State {
     /// The blob that the store records, so that startup can detect an older copy of this file.
     witness: Option<BlobRef>,
     /// File locations of the log entries that are also in memory.
-    sources: Sources,
+    entry_locations: EntryLocations,
     /// Token held by every reader that was created since the store was last synced.
     readers: Arc<()>,
     /// Blobs that rows have released since the store was last synced.
@@ -88,31 +88,31 @@ struct State {
 /// Reads blobs. While it exists, the blobs visible in its state of the store are not reused.
 #[derive(Clone, Debug)]
 pub(super) struct BlobReader {
-    blobs: Blobs,
-    _held: Arc<()>,
+    blobs: BlobFile,
+    _reader_token: Arc<()>,
 }
 
-impl Blobs {
-    /// Opens the blob file. All of it counts as allocated until [`Blobs::begin`] is called.
+impl BlobFile {
+    /// Opens the blob file. All of it counts as allocated until [`BlobFile::init_allocator`] is called.
     ///
     /// # Errors
     /// Returns an I/O error if the file length cannot be read.
-    pub(super) fn open(file: Box<dyn StorageBackend>) -> io::Result<Blobs> {
+    pub(super) fn open(file: Box<dyn StorageBackend>) -> io::Result<BlobFile> {
         let len = file.len()?;
-        let state = State {
-            space: Space::taken(len),
+        let state = BlobFileState {
+            space: BlobAllocator::append_only(len),
             len,
             is_dirty: false,
             has_failed_sync: false,
             written: 0,
             last: None,
             witness: None,
-            sources: Sources::default(),
+            entry_locations: EntryLocations::default(),
             readers: Arc::default(),
             freed: Vec::new(),
             retired: VecDeque::new(),
         };
-        Ok(Blobs(Arc::new(Shared {
+        Ok(BlobFile(Arc::new(BlobFileInner {
             file,
             state: Mutex::new(state),
         })))
@@ -123,7 +123,7 @@ impl Blobs {
     /// # Errors
     /// Returns [`StorageError::OtherBlobs`] if the blob is missing or damaged, and [`StorageError::Failed`] on a disk
     /// error.
-    pub(super) fn recognise(&self, witness: Option<BlobRef>) -> Result<(), StorageError> {
+    pub(super) fn verify_witness(&self, witness: Option<BlobRef>) -> Result<(), StorageError> {
         let Some(blob) = witness else {
             return Ok(());
         };
@@ -144,7 +144,7 @@ impl Blobs {
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a blob extends beyond the end of the file.
-    pub(super) fn begin(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+    pub(super) fn init_allocator(&self, used: &[BlobRef]) -> Result<(), StorageError> {
         let mut state = self.state();
         let len = state.len;
         if let Some(lost) = used.iter().find(|blob| blob.end() > len) {
@@ -155,19 +155,20 @@ impl Blobs {
         }
         // Blobs released while the store was being opened are not in `used`, so they must not be freed again.
         (state.freed, state.retired) = (Vec::new(), VecDeque::new());
-        state.sources = Sources::default();
-        state.space = Space::default();
-        used.iter().for_each(|blob| state.space.take(*blob));
+        state.entry_locations = EntryLocations::default();
+        state.space = BlobAllocator::default();
+        used.iter()
+            .for_each(|blob| state.space.add_reference(*blob));
         Ok(())
     }
 
     /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
-    pub(super) fn found(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
-        self.state().sources.add(index, bytes, blob);
+    pub(super) fn register_entry(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
+        self.state().entry_locations.add(index, bytes, blob);
     }
 
     /// Starts the blob changes of one store transaction.
-    pub(super) fn change(&self) -> BlobChange {
+    pub(super) fn begin_change(&self) -> BlobChange {
         BlobChange::new(self.clone())
     }
 
@@ -175,12 +176,12 @@ impl Blobs {
     pub(super) fn reader(&self) -> BlobReader {
         BlobReader {
             blobs: self.clone(),
-            _held: Arc::clone(&self.state().readers),
+            _reader_token: Arc::clone(&self.state().readers),
         }
     }
 
     /// Returns whether enough blob data has been written that the store should be synced.
-    pub(super) fn are_many(&self) -> bool {
+    pub(super) fn is_sync_due(&self) -> bool {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
@@ -201,7 +202,7 @@ impl Blobs {
         to.resize(start + blob.len as usize, 0);
         let read = self.0.file.read(blob.offset, &mut to[start..]);
         read.map_err(redb::Error::Io)?;
-        if blob.is_of(&to[start..]) {
+        if blob.matches(&to[start..]) {
             return Ok(());
         }
         Err(StorageError::corrupt(format!(
@@ -237,7 +238,7 @@ impl Blobs {
     ///
     /// # Errors
     /// Returns an I/O error if the file cannot be truncated.
-    pub(super) fn shorten(&self) -> io::Result<()> {
+    pub(super) fn truncate(&self) -> io::Result<()> {
         let mut state = self.state();
         state.reclaim();
         let len = state.space.trim();
@@ -248,15 +249,15 @@ impl Blobs {
         Ok(())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, BlobFileState> {
         let state = self.0.state.lock();
         state.unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl BlobFileState {
     /// Handles a sync of the store. The blobs released before it become free once their readers are gone.
-    fn synced(&mut self) {
+    fn on_store_synced(&mut self) {
         (self.written, self.last) = (0, None);
         let readers = std::mem::take(&mut self.readers);
         let freed = std::mem::take(&mut self.freed);
@@ -271,7 +272,7 @@ impl State {
             .retired
             .pop_front_if(|(readers, _)| readers.strong_count() == 0)
         {
-            freed.iter().for_each(|blob| self.space.give_back(*blob));
+            freed.iter().for_each(|blob| self.space.release(*blob));
         }
     }
 }

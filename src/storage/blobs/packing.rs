@@ -1,11 +1,11 @@
 //! Moves blobs from the end of the blob file into its gaps during defragmentation.
 
-use super::{BlobChange, BlobReader, BlobRef, Blobs, join, split};
+use super::{BlobChange, BlobFile, BlobReader, BlobRef, join, split};
 use crate::storage::StorageError;
 use std::collections::BTreeMap;
 
 /// Moves blobs into earlier gaps during defragmentation, and rewrites the rows that refer to them.
-pub(in crate::storage) struct Packing {
+pub(in crate::storage) struct BlobPacker {
     reader: BlobReader,
     change: BlobChange,
     /// File offset beyond which blobs are moved.
@@ -14,13 +14,13 @@ pub(in crate::storage) struct Packing {
     moved: BTreeMap<u64, (u64, u64)>,
 }
 
-impl Packing {
-    pub(in crate::storage) fn new(blobs: &Blobs) -> Packing {
+impl BlobPacker {
+    pub(in crate::storage) fn new(blobs: &BlobFile) -> BlobPacker {
         blobs.state().reclaim();
-        let limit = blobs.state().space.packed();
-        Packing {
+        let limit = blobs.state().space.begin_packing();
+        BlobPacker {
             reader: blobs.reader(),
-            change: blobs.change(),
+            change: blobs.begin_change(),
             limit,
             moved: BTreeMap::new(),
         }
@@ -31,7 +31,7 @@ impl Packing {
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
-    pub(in crate::storage) fn moved(
+    pub(in crate::storage) fn relocate(
         &mut self,
         row: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
@@ -41,9 +41,9 @@ impl Packing {
         if blob.end() <= self.limit {
             return Ok(None);
         }
-        let moved = match self.moved_with_another(blob) {
+        let moved = match self.find_in_moved_blob(blob) {
             Some(moved) => {
-                self.change.take(moved);
+                self.change.add_reference(moved);
                 moved
             }
             None => {
@@ -58,15 +58,15 @@ impl Packing {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Moves the witness blob like [`Packing::moved`], and records its new location.
+    /// Moves the witness blob like [`BlobPacker::moved`], and records its new location.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Packing::moved`].
-    pub(in crate::storage) fn moved_witness(
+    /// Fails in the same cases as [`BlobPacker::moved`].
+    pub(in crate::storage) fn relocate_witness(
         &mut self,
         row: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        let moved = self.moved(row)?;
+        let moved = self.relocate(row)?;
         if let Some(row) = &moved {
             let (witness, _) = split(row)?;
             self.change.witness_moved(witness);
@@ -84,7 +84,7 @@ impl Packing {
     }
 
     /// Returns the new location of `blob` if it is part of a blob that has already moved.
-    fn moved_with_another(&self, blob: BlobRef) -> Option<BlobRef> {
+    fn find_in_moved_blob(&self, blob: BlobRef) -> Option<BlobRef> {
         let (from, (len, to)) = self.moved.range(..=blob.offset).next_back()?;
         let offset = to + (blob.offset - from);
         (blob.end() <= from + len).then(|| blob.at(offset))

@@ -7,7 +7,7 @@ use crate::storage::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// First byte of a row that refers to a blob.
-const MARK: u8 = 0;
+const REFERENCE_TAG: u8 = 0;
 
 const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
 
@@ -41,7 +41,7 @@ impl BlobRef {
     }
 
     /// Returns whether `bytes` match the blob's checksum.
-    pub(super) fn is_of(self, bytes: &[u8]) -> bool {
+    pub(super) fn matches(self, bytes: &[u8]) -> bool {
         self.checksum == xxh3_64(bytes)
     }
 }
@@ -49,7 +49,7 @@ impl BlobRef {
 /// Builds a row from a blob reference and the rest of the message.
 pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(REFERENCE_BYTES + rest.len() + 8);
-    row.push(MARK);
+    row.push(REFERENCE_TAG);
     row.extend_from_slice(&blob.offset.to_be_bytes());
     row.extend_from_slice(&blob.len.to_be_bytes());
     row.extend_from_slice(&blob.checksum.to_be_bytes());
@@ -62,7 +62,7 @@ pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the reference is truncated.
 pub(in crate::storage) fn split(row: &[u8]) -> Result<(Option<BlobRef>, &[u8]), StorageError> {
-    if row.first() != Some(&MARK) {
+    if row.first() != Some(&REFERENCE_TAG) {
         return Ok((None, row));
     }
     let parts = || {
@@ -84,13 +84,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_says_where_its_value_is() {
+    fn blob_reference_round_trips_through_a_row() {
         let blob = BlobRef::new(77, b"value").unwrap();
         let row = join(blob, b"rest");
         assert_eq!(split(&row).unwrap(), (Some(blob), &b"rest"[..]));
         assert_eq!(split(b"\x08rest").unwrap(), (None, &b"\x08rest"[..]));
         assert_eq!(split(b"").unwrap(), (None, &b""[..]));
         assert!(split(&row[..REFERENCE_BYTES - 1]).is_err());
-        assert!(blob.is_of(b"value") && !blob.is_of(b"Value"));
+        assert!(blob.matches(b"value") && !blob.matches(b"Value"));
     }
 }

@@ -5,8 +5,8 @@
 //! generation, which are still needed, and far enough from the start that the first new record does not overwrite it.
 //! Until that record is durable, only the mark ties the journal to its store.
 
-use super::record::{COMMIT_TAG, HEAD_BYTES, record_at, seed};
-use crate::storage::load::Newest;
+use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
+use crate::storage::load::StorePosition;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Magic bytes at the start of a mark. Read as a record length they would exceed the maximum, so no record starts with
@@ -20,11 +20,11 @@ pub(super) const MARK_BYTES: usize = 32;
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
 /// Minimum file offset of a mark.
-const FIRST_PLACE: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
+const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
 /// A mark in the journal file that announces a generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct GenerationMark {
     pub(super) store_id: u64,
     /// The announced generation: the number of the transaction that was about to be synced.
     pub(super) generation: u64,
@@ -33,8 +33,8 @@ pub(super) struct Mark {
 }
 
 /// Returns the offset for a new mark: after the records that end at `end`, and different from `taken`.
-pub(super) fn place(end: u64, taken: Option<u64>) -> u64 {
-    let at = end.next_multiple_of(BLOCK as u64).max(FIRST_PLACE);
+pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
+    let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
     match taken {
         Some(taken) if taken == at => at + BLOCK as u64,
         _ => at,
@@ -52,14 +52,14 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
 }
 
 /// Returns all valid marks in the file contents `bytes`, including superseded ones.
-pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
+pub(super) fn find(bytes: &[u8]) -> Vec<GenerationMark> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
         let number_at = |at: usize| {
             let bytes = block.get(at..)?.first_chunk()?;
             Some(u64::from_be_bytes(*bytes))
         };
-        let mark = Mark {
+        let mark = GenerationMark {
             store_id: number_at(8)?,
             generation: number_at(16)?,
             at: (number * BLOCK) as u64,
@@ -72,7 +72,11 @@ pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
 
 /// Returns whether the journal has records of a later generation than the store, which means that the store is an older
 /// copy. A later mark alone proves nothing, because the power may have failed before the store was synced.
-pub(super) fn has_moved_on(marks: &[Mark], store: Newest, bytes: &[u8]) -> bool {
+pub(super) fn is_newer_than_store(
+    marks: &[GenerationMark],
+    store: StorePosition,
+    bytes: &[u8],
+) -> bool {
     let mut later = marks
         .iter()
         .filter(|mark| mark.store_id == store.store_id && mark.generation > store.generation);
@@ -82,14 +86,18 @@ pub(super) fn has_moved_on(marks: &[Mark], store: Newest, bytes: &[u8]) -> bool 
 }
 
 /// Returns a phrase for the error message that describes how a mismatched journal relates to the store.
-pub(super) fn describe(bytes: &[u8], marks: &[Mark], store: Newest) -> &'static str {
+pub(super) fn describe_mismatch(
+    bytes: &[u8],
+    marks: &[GenerationMark],
+    store: StorePosition,
+) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();
     if marked.is_none() && !marks.is_empty() {
         return "belongs to another store than";
     }
     // A record's transaction number can be read without knowing its checksum seed.
-    let first = bytes.get(HEAD_BYTES..).and_then(|message| {
+    let first = bytes.get(HEADER_BYTES..).and_then(|message| {
         let mut number = message.strip_prefix(&[COMMIT_TAG])?;
         prost::encoding::decode_varint(&mut number).ok()
     });
@@ -105,23 +113,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_found_where_they_are_put_and_any_changed_bit_is_noticed() {
-        let (first, second) = (place(0, None), place(0, Some(place(0, None))));
+    fn marks_round_trip_and_any_flipped_bit_invalidates_one() {
+        let (first, second) = (
+            next_offset(0, None),
+            next_offset(0, Some(next_offset(0, None))),
+        );
         let mut bytes = vec![0; usize::try_from(second).unwrap() + MARK_BYTES];
         for (at, generation) in [(first, 4), (second, 5)] {
             let at = usize::try_from(at).unwrap();
             bytes[at..at + MARK_BYTES].copy_from_slice(&encode(7, generation));
         }
-        let mark = |at, generation| Mark {
+        let mark = |at, generation| GenerationMark {
             store_id: 7,
             generation,
             at,
         };
         assert_eq!(find(&bytes), [mark(first, 4), mark(second, 5)]);
         for bit in 0..MARK_BYTES * 8 {
-            let mut rotten = bytes.clone();
-            rotten[usize::try_from(first).unwrap() + bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(find(&rotten), [mark(second, 5)]);
+            let mut corrupt = bytes.clone();
+            corrupt[usize::try_from(first).unwrap() + bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(find(&corrupt), [mark(second, 5)]);
         }
     }
 }

@@ -10,19 +10,19 @@
 //! The commit counter detects a journal that ends too early. The store's metadata and a generation mark (`mark.rs`)
 //! detect a journal that does not belong to the store.
 
-mod ahead;
 mod mark;
 mod record;
+mod write_buffer;
 
-pub(super) use ahead::Ahead;
+pub(super) use write_buffer::WriteBuffer;
 
 use super::StorageError;
-use super::load::Newest;
+use super::load::StorePosition;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use mark::MARK_BYTES;
 use prost::Message as _;
-use record::{COMMIT_TAG, HEAD_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed};
+use record::{COMMIT_TAG, HEADER_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed};
 use redb::StorageBackend;
 use std::io;
 
@@ -75,7 +75,7 @@ impl Journal {
     /// journal does not match the store, and [`StorageError::Failed`] on a disk error.
     pub(super) fn open(
         file: Box<dyn StorageBackend>,
-        newest: Newest,
+        position: StorePosition,
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {
@@ -86,7 +86,7 @@ impl Journal {
         file.read(0, &mut bytes).map_err(redb::Error::Io)?;
         let mut journal = Journal {
             file,
-            store_id: newest.store_id,
+            store_id: position.store_id,
             seed: 0,
             end: 0,
             records: 0,
@@ -97,10 +97,10 @@ impl Journal {
             buffer: Vec::new(),
         };
         let marks = mark::find(&bytes);
-        let has_record = bytes.iter().take(HEAD_BYTES).any(|byte| *byte != 0);
+        let has_record = bytes.iter().take(HEADER_BYTES).any(|byte| *byte != 0);
         journal.is_blank = !has_record && marks.iter().all(|mark| mark.generation <= 1);
-        journal.begin(newest.generation);
-        let own = (newest.store_id, newest.generation);
+        journal.begin_generation(position.generation);
+        let own = (position.store_id, position.generation);
         let own = marks
             .iter()
             .find(|mark| (mark.store_id, mark.generation) == own);
@@ -112,28 +112,28 @@ impl Journal {
             journal.newest = record.commit;
             records.push(record);
         }
-        if journal.goes_on(&bytes) {
+        if journal.has_records_after_end(&bytes) {
             return Err(StorageError::corrupt(format!(
                 "the journal is damaged at byte {}, and goes on behind that",
                 journal.end
             )));
         }
-        let is_known = journal.records > 0 || own.is_some();
-        let has_moved_on = journal.records == 0 && mark::has_moved_on(&marks, newest, &bytes);
-        if !newest.allows(is_known, journal.newest) || has_moved_on {
-            let how = mark::describe(&bytes, &marks, newest);
+        let has_generation = journal.records > 0 || own.is_some();
+        let is_newer = journal.records == 0 && mark::is_newer_than_store(&marks, position, &bytes);
+        if !position.accepts_journal(has_generation, journal.newest) || is_newer {
+            let how = mark::describe_mismatch(&bytes, &marks, position);
             return Err(StorageError::OtherJournal { how });
         }
         if planted(Bug::JournalReplayMissesLast) {
             records.pop();
         }
         // A cleanly closed store already contains its transactions, even the unsynced ones.
-        records.retain(|record| record.commit > newest.commit);
+        records.retain(|record| record.commit > position.commit);
         Ok((journal, records))
     }
 
     /// Begins a new generation, after the store has been synced up to transaction `commit`.
-    pub(super) fn begin(&mut self, commit: u64) {
+    pub(super) fn begin_generation(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
@@ -142,12 +142,12 @@ impl Journal {
     ///
     /// # Errors
     /// Returns an I/O error, after which the mark may or may not be on disk.
-    pub(super) fn mark(&mut self, commit: u64) -> io::Result<()> {
-        self.mark_behind(self.end, commit)
+    pub(super) fn write_mark(&mut self, commit: u64) -> io::Result<()> {
+        self.write_mark_after(self.end, commit)
     }
 
-    fn mark_behind(&mut self, end: u64, generation: u64) -> io::Result<()> {
-        let at = mark::place(end, self.marked_at);
+    fn write_mark_after(&mut self, end: u64, generation: u64) -> io::Result<()> {
+        let at = mark::next_offset(end, self.marked_at);
         self.grow_to(at + MARK_BYTES as u64)?;
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
@@ -173,20 +173,20 @@ impl Journal {
     pub(super) fn append(&mut self, record: &pb::JournalRecord) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
-        buffer.resize(HEAD_BYTES, 0);
+        buffer.resize(HEADER_BYTES, 0);
         record
             .encode(&mut buffer)
             .expect("a vector takes what there is memory for");
-        let body = buffer.len() - HEAD_BYTES;
-        let checksum = checksum(self.seed, self.end, &buffer[HEAD_BYTES..]);
+        let body = buffer.len() - HEADER_BYTES;
+        let checksum = checksum(self.seed, self.end, &buffer[HEADER_BYTES..]);
         let length = u32::try_from(body).map_err(|_| io::Error::other("the record is too long"))?;
         buffer[..4].copy_from_slice(&length.to_be_bytes());
-        buffer[4..HEAD_BYTES].copy_from_slice(&checksum.to_be_bytes());
+        buffer[4..HEADER_BYTES].copy_from_slice(&checksum.to_be_bytes());
         let end = self.end + buffer.len() as u64;
         if self.records == 0 && self.marked_at.is_some_and(|at| at < end) {
             // This record would overwrite the mark, and a torn write would lose both. Write the mark again beyond the
             // record first.
-            self.mark_behind(end, self.newest)?;
+            self.write_mark_after(end, self.newest)?;
         }
         self.grow_to(end)?;
         self.file.write(self.end, &buffer)?;
@@ -212,14 +212,14 @@ impl Journal {
 
     /// Returns whether a valid record follows the first invalid one. This indicates corruption: each record is written
     /// only after the previous one is durable, so a crash leaves no record after a torn one.
-    fn goes_on(&self, bytes: &[u8]) -> bool {
+    fn has_records_after_end(&self, bytes: &[u8]) -> bool {
         let end = usize::try_from(self.end).unwrap_or(usize::MAX);
         // Checking the first byte of the message avoids nearly all checksum computations.
-        let begins = |at: &usize| bytes[at + HEAD_BYTES] == COMMIT_TAG;
-        let places = end + 1..bytes.len().saturating_sub(HEAD_BYTES);
+        let has_tag = |at: &usize| bytes[at + HEADER_BYTES] == COMMIT_TAG;
+        let offsets = end + 1..bytes.len().saturating_sub(HEADER_BYTES);
         let mut left = SEARCHED_BYTES_MAX;
-        for at in places.filter(begins) {
-            let rest = bytes.len() - at - HEAD_BYTES;
+        for at in offsets.filter(has_tag) {
+            let rest = bytes.len() - at - HEADER_BYTES;
             let length = bytes[at..].first_chunk().copied().map(u32::from_be_bytes);
             let length = length.and_then(|length| usize::try_from(length).ok());
             let Some(length) = length.filter(|length| *length <= rest) else {

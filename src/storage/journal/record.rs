@@ -7,7 +7,7 @@ use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Size in bytes of a record header: length and checksum.
-pub(super) const HEAD_BYTES: usize = 4 + 8;
+pub(super) const HEADER_BYTES: usize = 4 + 8;
 
 /// First byte of every record's message: the protobuf tag of the transaction number, which is never 0 and thus never
 /// omitted.
@@ -29,16 +29,16 @@ pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::Journal
     let (found, rest) = rest.split_first_chunk()?;
     let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
     let body = rest.get(..length.min(RECORD_BYTES_MAX))?;
-    let sound = checksum(seed, at, body) == u64::from_be_bytes(*found);
-    if !sound && !planted(Bug::JournalTornTailKept) {
+    let is_valid = checksum(seed, at, body) == u64::from_be_bytes(*found);
+    if !is_valid && !planted(Bug::JournalTornTailKept) {
         return None;
     }
     let record = pb::JournalRecord::decode(body).ok()?;
     // A real record is never empty.
-    (length > 0).then_some((record, at + (HEAD_BYTES + length) as u64))
+    (length > 0).then_some((record, at + (HEADER_BYTES + length) as u64))
 }
 
 pub(super) fn checksum(seed: u64, at: u64, body: &[u8]) -> u64 {
-    let place = xxh3_64_with_seed(&at.to_be_bytes(), seed);
-    xxh3_64_with_seed(body, place)
+    let offset_seed = xxh3_64_with_seed(&at.to_be_bytes(), seed);
+    xxh3_64_with_seed(body, offset_seed)
 }

@@ -1,7 +1,7 @@
 //! Rows of the store: record encoding, checksums and ordered insertion.
 
+pub(super) mod bulk_insert;
 pub(super) mod entry;
-pub(super) mod in_order;
 pub(super) mod record;
-pub(super) mod sealed;
+pub(super) mod row_checksum;
 pub(super) mod version;

@@ -55,7 +55,7 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<Meta, StorageError> 
         epoch_floor,
         digest,
         cluster_version,
-    } = pb::Meta::decode(row).map_err(|e| unreadable("the state row", &e))?;
+    } = pb::Meta::decode(row).map_err(|e| decode_error("the state row", &e))?;
     Ok(Meta {
         applied_index,
         applied_term,
@@ -82,7 +82,7 @@ pub(in crate::storage) fn encode_user(user: &UserRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_user(row: &[u8]) -> Result<UserRecord, StorageError> {
-    let user = pb::UserRecord::decode(row).map_err(|e| unreadable("a user", &e))?;
+    let user = pb::UserRecord::decode(row).map_err(|e| decode_error("a user", &e))?;
     Ok(UserRecord {
         password: PasswordHash(user.password_hash),
         no_password: user.no_password,
@@ -98,7 +98,7 @@ pub(in crate::storage) fn encode_role(permissions: &[Permission]) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_role(row: &[u8]) -> Result<Vec<Permission>, StorageError> {
-    let role = pb::RoleRecord::decode(row).map_err(|e| unreadable("a role", &e))?;
+    let role = pb::RoleRecord::decode(row).map_err(|e| decode_error("a role", &e))?;
     Ok(role
         .permissions
         .into_iter()
@@ -117,7 +117,7 @@ pub(in crate::storage) fn encode_token(token: &TokenRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, StorageError> {
-    let token = pb::TokenRecord::decode(row).map_err(|e| unreadable("a token", &e))?;
+    let token = pb::TokenRecord::decode(row).map_err(|e| decode_error("a token", &e))?;
     Ok(TokenRecord {
         user: UserName(token.user),
         epoch: token.epoch,
@@ -158,7 +158,7 @@ pub(in crate::storage) fn encode_lease(lease: &LeaseRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_lease(row: &[u8]) -> Result<LeaseRecord, StorageError> {
-    let lease = pb::LeaseRecord::decode(row).map_err(|e| unreadable("a lease", &e))?;
+    let lease = pb::LeaseRecord::decode(row).map_err(|e| decode_error("a lease", &e))?;
     Ok(LeaseRecord {
         ttl: lease.ttl,
         remaining_ttl: lease.remaining_ttl,
@@ -187,12 +187,12 @@ pub(in crate::storage) fn encode_member(member: &MemberRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, StorageError> {
-    let member = pb::MemberRecord::decode(row).map_err(|e| unreadable("a member", &e))?;
+    let member = pb::MemberRecord::decode(row).map_err(|e| decode_error("a member", &e))?;
     let role = match pb::MemberRole::try_from(member.role) {
         Ok(pb::MemberRole::Voter) => MemberRole::Voter,
         Ok(pb::MemberRole::Learner) => MemberRole::Learner,
         Ok(pb::MemberRole::Removed) => MemberRole::Removed,
-        Err(unknown) => return Err(unreadable("a member", &unknown)),
+        Err(unknown) => return Err(decode_error("a member", &unknown)),
     };
     let alarms = member.alarms.into_iter().map(alarm_from_pb).collect();
     let alarms: Option<BTreeSet<Alarm>> = alarms;
@@ -231,7 +231,7 @@ pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, StorageError> {
-    let record = pb::KvRecord::decode(row).map_err(|e| unreadable("a version of a key", &e))?;
+    let record = pb::KvRecord::decode(row).map_err(|e| decode_error("a version of a key", &e))?;
     Ok(KvRecord {
         key: record.key,
         value: record.value,
@@ -251,7 +251,7 @@ pub(in crate::storage) fn encode_entry(entry: &Entry) -> Vec<u8> {
 pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, StorageError> {
     let what = || format!("log entry {index}");
     let entry = Entry::parse_from_carllerche_bytes(&Bytes::copy_from_slice(row))
-        .map_err(|e| unreadable(&what(), &e))?;
+        .map_err(|e| decode_error(&what(), &e))?;
     if entry.index == index {
         Ok(entry)
     } else {
@@ -265,13 +265,13 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
 
 /// Decodes a log entry from the write-ahead log (journal), where no row key gives its expected index.
 pub(in crate::storage) fn decode_journaled_entry(bytes: &Bytes) -> Result<Entry, StorageError> {
-    Entry::parse_from_carllerche_bytes(bytes).map_err(|e| unreadable("a journaled entry", &e))
+    Entry::parse_from_carllerche_bytes(bytes).map_err(|e| decode_error("a journaled entry", &e))
 }
 
 pub(in crate::storage) fn decode_hard_state(bytes: &[u8]) -> Result<HardState, StorageError> {
-    HardState::parse_from_bytes(bytes).map_err(|e| unreadable("a journaled hard state", &e))
+    HardState::parse_from_bytes(bytes).map_err(|e| decode_error("a journaled hard state", &e))
 }
 
-pub(in crate::storage) fn unreadable(what: &str, cause: &dyn std::error::Error) -> StorageError {
+pub(in crate::storage) fn decode_error(what: &str, cause: &dyn std::error::Error) -> StorageError {
     StorageError::corrupt(format!("{what} cannot be decoded: {cause}"))
 }

@@ -1,7 +1,7 @@
 //! Encoding of key versions as rows. A large value is stored in the blob file.
 
 use super::record::{decode_kv, encode_kv};
-use super::sealed::CHECKSUM_BYTES;
+use super::row_checksum::CHECKSUM_BYTES;
 use crate::state::KvRecord;
 use crate::storage::StorageError;
 use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChange, BlobReader, BlobRef, join, split};
@@ -12,7 +12,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 const VALUE_FIELD: u32 = 6;
 
 /// Maximum size in bytes of the tag and length prefix of the `value` field.
-const HEAD_BYTES_MAX: usize = 6;
+const VALUE_PREFIX_BYTES_MAX: usize = 6;
 
 /// Encodes `version` as a row, and stores its value in the blob file if it is large.
 ///
@@ -25,7 +25,9 @@ pub(in crate::storage) fn encode_version(
     if version.value.len() < BLOB_BYTES_MIN {
         return Ok(encode_kv(version));
     }
-    let blob = blobs.share(&version.value).map_err(redb::Error::Io)?;
+    let blob = blobs
+        .share_or_write(&version.value)
+        .map_err(redb::Error::Io)?;
     let without_value = KvRecord {
         key: version.key.clone(),
         value: Bytes::new(),
@@ -69,13 +71,13 @@ pub(in crate::storage) fn read_version(
 ///
 /// # Errors
 /// Fails in the same cases as [`read_version`].
-pub(in crate::storage) fn whole_row(
+pub(in crate::storage) fn inline_row(
     rest: &[u8],
     blob: BlobRef,
     blobs: Option<&BlobReader>,
 ) -> Result<Vec<u8>, StorageError> {
     let len = blob.len as usize;
-    let mut row = Vec::with_capacity(rest.len() + HEAD_BYTES_MAX + len + CHECKSUM_BYTES);
+    let mut row = Vec::with_capacity(rest.len() + VALUE_PREFIX_BYTES_MAX + len + CHECKSUM_BYTES);
     row.extend_from_slice(rest);
     // The value is the last field of the message.
     encode_key(VALUE_FIELD, WireType::LengthDelimited, &mut row);

@@ -12,12 +12,12 @@ mod staging;
 pub(super) use staging::copy_staged;
 
 use super::blobs::{BlobReader, split};
-use super::guarded::Health;
 use super::load::{self, MetaTable};
-use super::sealed::{RowKey, SealedTable, seal, unseal};
+use super::panic_guard::StoreHealth;
+use super::row_checksum::{ChecksummedTable, RowKey, append_checksum, verify_checksum};
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
-use super::version::whole_row;
-use super::{Opened, Storage, StorageError, record};
+use super::version::inline_row;
+use super::{Storage, StorageError, StoreFile, record};
 use crate::state::Image;
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
@@ -56,7 +56,7 @@ impl RowTable {
 
 /// One self-contained row of a snapshot, including its checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Row {
+pub(crate) struct RawRow {
     /// The table that the row belongs to.
     pub(crate) table: RowTable,
     /// The encoded key: text, raw bytes or big-endian numbers.
@@ -67,39 +67,39 @@ pub(crate) struct Row {
 
 /// A position between two rows of a snapshot, from which reading resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SnapshotCursor {
     table: RowTable,
     /// The key of the last row read, or `None` for the start of the table.
-    behind: Option<Bytes>,
+    after: Option<Bytes>,
 }
 
-impl Place {
+impl SnapshotCursor {
     /// The position before the first row of a snapshot.
-    pub(crate) const START: Place = Place {
+    pub(crate) const START: SnapshotCursor = SnapshotCursor {
         table: RowTable::State,
-        behind: None,
+        after: None,
     };
 
     /// The position before the first key version.
-    const VERSIONS: Place = Place {
+    const KV_START: SnapshotCursor = SnapshotCursor {
         table: RowTable::Kv,
-        behind: None,
+        after: None,
     };
 
     /// Returns whether more key versions may follow this position.
-    fn is_among_versions(&self) -> bool {
+    fn is_in_kv_table(&self) -> bool {
         self.table == RowTable::Kv
     }
 }
 
 /// A table key that can be encoded as bytes for a snapshot.
-pub(super) trait Portable: RowKey {
+pub(super) trait SnapshotKey: RowKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
     /// Decodes a key. Returns `None` if `bytes` is not a valid result of `pack`.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
 }
 
-impl Portable for &'static str {
+impl SnapshotKey for &'static str {
     fn pack(key: &&str) -> Bytes {
         Bytes::copy_from_slice(key.as_bytes())
     }
@@ -109,7 +109,7 @@ impl Portable for &'static str {
     }
 }
 
-impl Portable for &'static [u8] {
+impl SnapshotKey for &'static [u8] {
     fn pack(key: &&[u8]) -> Bytes {
         Bytes::copy_from_slice(key)
     }
@@ -119,7 +119,7 @@ impl Portable for &'static [u8] {
     }
 }
 
-impl Portable for i64 {
+impl SnapshotKey for i64 {
     fn pack(key: &i64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -129,7 +129,7 @@ impl Portable for i64 {
     }
 }
 
-impl Portable for u64 {
+impl SnapshotKey for u64 {
     fn pack(key: &u64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -139,7 +139,7 @@ impl Portable for u64 {
     }
 }
 
-impl Portable for (i64, i64) {
+impl SnapshotKey for (i64, i64) {
     fn pack((main, sub): &(i64, i64)) -> Bytes {
         let bytes = [main.to_be_bytes(), sub.to_be_bytes()].concat();
         bytes.into()
@@ -160,8 +160,8 @@ pub(crate) struct Snapshot {
     blobs: BlobReader,
     /// Keeps the database open, because closing it would end the transaction. Declared after `store`, so that it is
     /// dropped later.
-    _opened: Arc<Opened>,
-    health: Health,
+    _store_file: Arc<StoreFile>,
+    health: StoreHealth,
     /// Last applied index.
     pub(crate) index: u64,
     /// Term of the last applied entry.
@@ -177,17 +177,17 @@ impl Storage {
     /// # Errors
     /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
     pub(crate) fn snapshot(&self) -> Result<Snapshot, StorageError> {
-        self.store_ahead()?;
+        self.flush_write_buffer()?;
         self.health.guard(|| {
-            let (opened, blobs) = (self.opened(), self.shared.blobs.reader());
-            let store = opened.database.begin_read()?;
+            let (store_file, blobs) = (self.store_file(), self.shared.blobs.reader());
+            let store = store_file.database.begin_read()?;
             let meta = MetaTable::open(&store)?;
             let state = record::decode_meta(&meta.row(STATE_KEY)?)?;
             let conf_state = record::conf_state(&load::members(&store)?);
             Ok(Snapshot {
                 store,
                 blobs,
-                _opened: opened,
+                _store_file: store_file,
                 health: self.health.clone(),
                 index: state.applied_index,
                 term: state.applied_term,
@@ -206,19 +206,19 @@ impl Snapshot {
         })
     }
 
-    /// Reads rows from `place` until their size reaches `bytes_soft_max`, and at least one if any is left. Also returns
+    /// Reads rows from `cursor` until their size reaches `bytes_soft_max`, and at least one if any is left. Also returns
     /// the position after them, or `None` at the end of the snapshot.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a row fails its checksum, so that a corrupt row is never sent.
     pub(crate) fn rows(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
+    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
         let blobs = Some(&self.blobs);
         self.health
-            .guard(|| self.read_rows(place, bytes_soft_max, blobs))
+            .guard(|| self.read_rows(cursor, bytes_soft_max, blobs))
     }
 
     /// Reads rows like [`Snapshot::rows`], but fills large values with zeros instead of reading them. This suffices to
@@ -226,40 +226,40 @@ impl Snapshot {
     ///
     /// # Errors
     /// Fails in the same cases as [`Snapshot::rows`].
-    fn lengths(
+    fn rows_with_zeroed_blobs(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
+    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
         self.health
-            .guard(|| self.read_rows(place, bytes_soft_max, None))
+            .guard(|| self.read_rows(cursor, bytes_soft_max, None))
     }
 
     fn read_rows(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
         blobs: Option<&BlobReader>,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
-        let mut batch = Batch {
+    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
+        let mut batch = RowBatch {
             rows: Vec::new(),
             bytes: 0,
             bytes_soft_max,
         };
         for table in RowTable::ALL {
-            if table < place.table {
+            if table < cursor.table {
                 continue;
             }
-            let behind = place.behind.as_deref().filter(|_| table == place.table);
+            let after = cursor.after.as_deref().filter(|_| table == cursor.table);
             match table {
-                RowTable::State => self.state_row(behind, &mut batch)?,
-                RowTable::Users => self.scan(USERS, table, behind, blobs, &mut batch)?,
-                RowTable::Roles => self.scan(ROLES, table, behind, blobs, &mut batch)?,
-                RowTable::Tokens => self.scan(TOKENS, table, behind, blobs, &mut batch)?,
-                RowTable::Kv => self.scan(KV, table, behind, blobs, &mut batch)?,
-                RowTable::Leases => self.scan(LEASES, table, behind, blobs, &mut batch)?,
-                RowTable::Members => self.scan(MEMBERS, table, behind, blobs, &mut batch)?,
-                RowTable::V2 => self.scan(V2, table, behind, blobs, &mut batch)?,
+                RowTable::State => self.state_row(after, &mut batch)?,
+                RowTable::Users => self.scan(USERS, table, after, blobs, &mut batch)?,
+                RowTable::Roles => self.scan(ROLES, table, after, blobs, &mut batch)?,
+                RowTable::Tokens => self.scan(TOKENS, table, after, blobs, &mut batch)?,
+                RowTable::Kv => self.scan(KV, table, after, blobs, &mut batch)?,
+                RowTable::Leases => self.scan(LEASES, table, after, blobs, &mut batch)?,
+                RowTable::Members => self.scan(MEMBERS, table, after, blobs, &mut batch)?,
+                RowTable::V2 => self.scan(V2, table, after, blobs, &mut batch)?,
             }
             if batch.is_full() {
                 break;
@@ -269,39 +269,39 @@ impl Snapshot {
             .rows
             .last()
             .filter(|_| batch.is_full())
-            .map(|last| Place {
+            .map(|last| SnapshotCursor {
                 table: last.table,
-                behind: Some(last.key.clone()),
+                after: Some(last.key.clone()),
             });
         Ok((batch.rows, next))
     }
 
     /// Adds the `state` row, the only row of `meta` that is replicated rather than member-specific.
-    fn state_row(&self, behind: Option<&[u8]>, batch: &mut Batch) -> Result<(), StorageError> {
-        if behind.is_none()
+    fn state_row(&self, after: Option<&[u8]>, batch: &mut RowBatch) -> Result<(), StorageError> {
+        if after.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?
         {
-            unseal(META, &STATE_KEY, row.value())?;
+            verify_checksum(META, &STATE_KEY, row.value())?;
             let key = Bytes::from_static(STATE_KEY.as_bytes());
             batch.push(RowTable::State, key, Bytes::copy_from_slice(row.value()));
         }
         Ok(())
     }
 
-    fn scan<K: Portable>(
+    fn scan<K: SnapshotKey>(
         &self,
-        definition: SealedTable<K>,
+        definition: ChecksummedTable<K>,
         table: RowTable,
-        behind: Option<&[u8]>,
+        after: Option<&[u8]>,
         blobs: Option<&BlobReader>,
-        batch: &mut Batch,
+        batch: &mut RowBatch,
     ) -> Result<(), StorageError> {
-        let behind = behind.map(|key| K::unpack(key).expect("packed here"));
-        let start = behind.map_or(Bound::Unbounded, Bound::Excluded);
+        let after = after.map(|key| K::unpack(key).expect("packed here"));
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {
             // Only the v2 table can be missing. Startup has checked the others.
             Err(TableError::TableDoesNotExist(_)) => return Ok(()),
-            opened => opened?,
+            store_file => store_file?,
         };
         for row in rows.range::<K::SelfType<'_>>((start, Bound::Unbounded))? {
             if batch.is_full() {
@@ -309,11 +309,11 @@ impl Snapshot {
             }
             let (key, value) = row?;
             let (key, value) = (key.value(), value.value());
-            let row = match split(unseal(definition, &key, value)?)? {
+            let row = match split(verify_checksum(definition, &key, value)?)? {
                 (None, _) => Bytes::copy_from_slice(value),
                 (Some(blob), rest) => {
-                    let row = whole_row(rest, blob, blobs)?;
-                    seal(definition, &key, row).into()
+                    let row = inline_row(rest, blob, blobs)?;
+                    append_checksum(definition, &key, row).into()
                 }
             };
             batch.push(table, K::pack(&key), row);
@@ -322,19 +322,19 @@ impl Snapshot {
     }
 }
 
-struct Batch {
-    rows: Vec<Row>,
+struct RowBatch {
+    rows: Vec<RawRow>,
     bytes: usize,
     bytes_soft_max: usize,
 }
 
-impl Batch {
+impl RowBatch {
     fn is_full(&self) -> bool {
         !self.rows.is_empty() && self.bytes >= self.bytes_soft_max
     }
 
     fn push(&mut self, table: RowTable, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len();
-        self.rows.push(Row { table, key, value });
+        self.rows.push(RawRow { table, key, value });
     }
 }

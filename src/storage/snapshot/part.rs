@@ -1,6 +1,6 @@
 //! Wire format of a snapshot part: its rows as protobuf, and the checksum that chains it to the previous parts.
 
-pub(crate) use super::{Row, RowTable};
+pub(crate) use super::{RawRow, RowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::Xxh3;
 pub(crate) const CHECKSUM_START: u64 = 0;
 
 /// Extends the chained checksum `before` with `rows`. The result depends on the contents and order of all rows so far.
-pub(crate) fn checksum(before: u64, rows: &[Row]) -> u64 {
+pub(crate) fn checksum(before: u64, rows: &[RawRow]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {
         hash.update(&[row.table as u8]);
@@ -21,8 +21,8 @@ pub(crate) fn checksum(before: u64, rows: &[Row]) -> u64 {
     hash.digest()
 }
 
-pub(crate) fn rows_to_pb(rows: Vec<Row>) -> Vec<pb::SnapshotRow> {
-    let row = |row: Row| pb::SnapshotRow {
+pub(crate) fn rows_to_pb(rows: Vec<RawRow>) -> Vec<pb::SnapshotRow> {
+    let row = |row: RawRow| pb::SnapshotRow {
         table: row.table as i32,
         key: row.key,
         value: row.value,
@@ -31,11 +31,11 @@ pub(crate) fn rows_to_pb(rows: Vec<Row>) -> Vec<pb::SnapshotRow> {
 }
 
 /// Converts rows from protobuf. Returns `None` if a row belongs to a table that this version does not know.
-pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<Row>> {
+pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<RawRow>> {
     let row = |row: pb::SnapshotRow| {
         let known = RowTable::ALL.into_iter();
         let table = known.clone().find(|table| *table as i32 == row.table)?;
-        Some(Row {
+        Some(RawRow {
             table,
             key: row.key,
             value: row.value,
@@ -49,8 +49,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn row(table: RowTable, key: &'static str, value: &'static str) -> Row {
-        Row {
+    fn row(table: RowTable, key: &'static str, value: &'static str) -> RawRow {
+        RawRow {
             table,
             key: Bytes::from_static(key.as_bytes()),
             value: Bytes::from_static(value.as_bytes()),
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_survive_the_way() {
+    fn rows_round_trip_through_protobuf() {
         let rows: Vec<_> = RowTable::ALL
             .into_iter()
             .map(|table| row(table, "k", "v"))
@@ -67,23 +67,23 @@ mod tests {
     }
 
     #[test]
-    fn a_row_of_an_unknown_table_is_refused() {
+    fn row_of_unknown_table_is_rejected() {
         for table in [-1, 0, 9] {
-            let stranger = pb::SnapshotRow {
+            let unknown = pb::SnapshotRow {
                 table,
                 ..pb::SnapshotRow::default()
             };
-            assert_eq!(rows_from_pb(vec![stranger]), None);
+            assert_eq!(rows_from_pb(vec![unknown]), None);
         }
     }
 
     #[test]
-    fn the_checksum_tells_rows_their_order_and_what_came_before_apart() {
+    fn checksum_depends_on_rows_their_order_and_previous_parts() {
         let (a, b) = (
             row(RowTable::Users, "a", "1"),
             row(RowTable::Users, "b", "2"),
         );
-        let of = |before, rows: &[Row]| checksum(before, rows);
+        let of = |before, rows: &[RawRow]| checksum(before, rows);
         let one = of(CHECKSUM_START, &[a.clone(), b.clone()]);
         assert_eq!(one, of(CHECKSUM_START, &[a.clone(), b.clone()]));
         for other in [

@@ -1,13 +1,13 @@
 //! Restores a backup into a new store, for a new cluster.
 
 use super::backup::{BackupError, BackupFile};
-use super::{Portable as _, Row, RowTable};
+use super::{RawRow, RowTable, SnapshotKey as _};
 use crate::platform::read_ahead;
 use crate::state::{MemberRecord, Meta};
 use crate::storage::record::{conf_state, decode_meta, encode_member, encode_meta};
-use crate::storage::sealed::{seal, unseal};
+use crate::storage::row_checksum::{append_checksum, verify_checksum};
 use crate::storage::tables::{MEMBERS, META, STATE_KEY};
-use crate::storage::{Durability, Storage, StorageError, Tables};
+use crate::storage::{Durability, Storage, StorageError, WriteTables};
 use raft::eraftpb::{HardState, SnapshotMetadata};
 use std::io::{Read, Seek};
 
@@ -33,9 +33,9 @@ impl Storage {
         mut backup: BackupFile<impl Read + Seek + Send>,
         members: &[(u64, MemberRecord)],
     ) -> Result<(), RestoreError> {
-        self.change(|tables| {
+        self.write_deferred(|tables| {
             tables.begin_staging()?;
-            let rows: Vec<Row> = members.iter().map(member_row).collect();
+            let rows: Vec<RawRow> = members.iter().map(member_row).collect();
             tables.stage(&rows)
         })?;
         let mut restored = None;
@@ -44,16 +44,17 @@ impl Storage {
             |rows| {
                 let mut rows = rows?;
                 for row in rows.iter_mut().filter(|row| row.table == RowTable::State) {
-                    let meta = decode_meta(unseal(META, &STATE_KEY, &row.value)?)?.restored();
-                    row.value = seal(META, &STATE_KEY, encode_meta(&meta)).into();
+                    let meta =
+                        decode_meta(verify_checksum(META, &STATE_KEY, &row.value)?)?.restored();
+                    row.value = append_checksum(META, &STATE_KEY, encode_meta(&meta)).into();
                     restored = Some(meta);
                 }
-                self.change(|tables| tables.stage(&rows))?;
+                self.write_deferred(|tables| tables.stage(&rows))?;
                 Ok::<_, RestoreError>(())
             },
         )?;
         let meta = restored.ok_or(BackupError::Damaged("it has no state"))?;
-        self.begin_with(meta, members)?;
+        self.install_restored(meta, members)?;
         Ok(())
     }
 
@@ -62,9 +63,9 @@ impl Storage {
     ///
     /// # Errors
     /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
-    pub(crate) fn change(
+    pub(crate) fn write_deferred(
         &self,
-        change: impl FnOnce(&mut Tables<'_>) -> Result<(), StorageError>,
+        change: impl FnOnce(&mut WriteTables<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let transaction = self.begin(Durability::Deferred)?;
         change(&mut transaction.tables())?;
@@ -72,7 +73,11 @@ impl Storage {
     }
 
     /// Installs the staged rows as the state, like a snapshot from a leader.
-    fn begin_with(&self, meta: Meta, members: &[(u64, MemberRecord)]) -> Result<(), StorageError> {
+    fn install_restored(
+        &self,
+        meta: Meta,
+        members: &[(u64, MemberRecord)],
+    ) -> Result<(), StorageError> {
         let mut snapshot = SnapshotMetadata::default();
         (snapshot.index, snapshot.term) = (meta.applied_index, meta.applied_term);
         snapshot.set_conf_state(conf_state(&members.iter().cloned().collect()));
@@ -82,16 +87,16 @@ impl Storage {
             ..HardState::default()
         };
         let transaction = self.begin(Durability::Synced)?;
-        transaction.tables().put_in_place(&snapshot)?;
+        transaction.tables().swap_in_staged(&snapshot)?;
         transaction.tables().put_hard_state(&hard_state)?;
         transaction.commit().map(drop)
     }
 }
 
-fn member_row((id, member): &(u64, MemberRecord)) -> Row {
-    Row {
+fn member_row((id, member): &(u64, MemberRecord)) -> RawRow {
+    RawRow {
         table: RowTable::Members,
         key: u64::pack(id),
-        value: seal(MEMBERS, id, encode_member(member)).into(),
+        value: append_checksum(MEMBERS, id, encode_member(member)).into(),
     }
 }

@@ -2,39 +2,41 @@
 //! effect until the single install transaction swaps them in. Startup removes any staged rows, because the state of
 //! their transfer is lost.
 
-use super::{Portable, Row, RowTable};
+use super::{RawRow, RowTable, SnapshotKey};
 use crate::planted::{Bug, planted};
 use crate::state::{Image, Meta};
 use crate::storage::blobs::{BLOB_BYTES_MIN, split};
-use crate::storage::guarded::Guarded;
-use crate::storage::in_order::put_in_order;
+use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
+use crate::storage::panic_guard::PanicGuard;
 use crate::storage::record::conf_state;
-use crate::storage::sealed::{CHECKSUM_BYTES, RowKey, SealedTable, copy, seal, unseal};
+use crate::storage::row_checksum::{
+    CHECKSUM_BYTES, ChecksummedTable, RowKey, append_checksum, copy, verify_checksum,
+};
 use crate::storage::tables::{
     KV, KV_STAGED, LEASES, LOG, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2,
 };
 use crate::storage::version::encode_version;
-use crate::storage::{Durability, Storage, StorageError, Tables, record};
+use crate::storage::{Durability, Storage, StorageError, WriteTables, record};
 use raft::eraftpb::SnapshotMetadata;
 use redb::{
     ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
 };
 
 // Staged rows are checksummed as rows of the tables that they will replace.
-const STATE_STAGED: SealedTable<&str> = TableDefinition::new("staged_state");
-const USERS_STAGED: SealedTable<&str> = TableDefinition::new("staged_users");
-const ROLES_STAGED: SealedTable<&str> = TableDefinition::new("staged_roles");
-const TOKENS_STAGED: SealedTable<&[u8]> = TableDefinition::new("staged_tokens");
-const LEASES_STAGED: SealedTable<i64> = TableDefinition::new("staged_leases");
-const MEMBERS_STAGED: SealedTable<u64> = TableDefinition::new("staged_members");
-const V2_STAGED: SealedTable<&[u8]> = TableDefinition::new("staged_v2");
+const STATE_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_state");
+const USERS_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_users");
+const ROLES_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_roles");
+const TOKENS_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_tokens");
+const LEASES_STAGED: ChecksummedTable<i64> = TableDefinition::new("staged_leases");
+const MEMBERS_STAGED: ChecksummedTable<u64> = TableDefinition::new("staged_members");
+const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 
 impl Storage {
     /// Removes any rows that were staged before the restart.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
         let left_over = self.health.guard(|| {
-            let store = self.opened().database.begin_read()?;
+            let store = self.store_file().database.begin_read()?;
             let mut tables = store.list_tables()?;
             Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
         })?;
@@ -62,7 +64,7 @@ pub(in crate::storage) fn copy_staged(
     copy(from, to, KV_STAGED, KV)
 }
 
-impl Tables<'_> {
+impl WriteTables<'_> {
     /// Starts staging a snapshot, and discards any previously staged one.
     ///
     /// # Errors
@@ -73,14 +75,16 @@ impl Tables<'_> {
         }
         // Opening a table for writing creates it, and the install needs all of them to exist.
         self.health.guard(|| {
-            drop(Guarded::new(self.transaction.open_table(STATE_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(USERS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(ROLES_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(TOKENS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(KV_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(LEASES_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(MEMBERS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(V2_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(STATE_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(USERS_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(ROLES_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(TOKENS_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(KV_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(LEASES_STAGED)?));
+            drop(PanicGuard::new(
+                self.transaction.open_table(MEMBERS_STAGED)?,
+            ));
+            drop(PanicGuard::new(self.transaction.open_table(V2_STAGED)?));
             Ok(())
         })
     }
@@ -90,7 +94,7 @@ impl Tables<'_> {
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn clear_staging(&mut self) -> Result<(), StorageError> {
-        self.let_go_of_table(KV_STAGED, KV)?;
+        self.release_table_blobs(KV_STAGED, KV)?;
         self.health.guard(|| {
             self.transaction.delete_table(STATE_STAGED)?;
             self.transaction.delete_table(USERS_STAGED)?;
@@ -109,7 +113,7 @@ impl Tables<'_> {
     /// # Errors
     /// Returns [`StorageError::NotARow`] if a row has an invalid key or checksum, and [`StorageError::Failed`] on a
     /// disk error.
-    pub(crate) fn stage(&mut self, rows: &[Row]) -> Result<(), StorageError> {
+    pub(crate) fn stage(&mut self, rows: &[RawRow]) -> Result<(), StorageError> {
         for group in rows.chunk_by(|one, other| one.table == other.table) {
             match group[0].table {
                 RowTable::State => self.stage_in(STATE_STAGED, META, group)?,
@@ -125,17 +129,17 @@ impl Tables<'_> {
         Ok(())
     }
 
-    fn stage_in<K: Portable>(
+    fn stage_in<K: SnapshotKey>(
         &self,
-        staged: SealedTable<K>,
-        table: SealedTable<K>,
-        rows: &[Row],
+        staged: ChecksummedTable<K>,
+        table: ChecksummedTable<K>,
+        rows: &[RawRow],
     ) -> Result<(), StorageError> {
         self.health.guard(|| {
-            let mut staged = Guarded::new(self.transaction.open_table(staged)?);
+            let mut staged = PanicGuard::new(self.transaction.open_table(staged)?);
             let checked = rows.iter().map(|row| {
                 let key = K::unpack(&row.key).ok_or(StorageError::NotARow)?;
-                unseal(table, &key, &row.value).map_err(|_| StorageError::NotARow)?;
+                verify_checksum(table, &key, &row.value).map_err(|_| StorageError::NotARow)?;
                 Ok((key, &row.value))
             });
             let checked: Vec<_> = checked.collect::<Result<_, StorageError>>()?;
@@ -144,22 +148,22 @@ impl Tables<'_> {
     }
 
     /// Stages key versions, and moves their large values to the blob file.
-    fn stage_versions(&self, rows: &[Row]) -> Result<(), StorageError> {
-        let is_small = |row: &Row| row.value.len() < BLOB_BYTES_MIN;
+    fn stage_versions(&self, rows: &[RawRow]) -> Result<(), StorageError> {
+        let is_small = |row: &RawRow| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
             return self.stage_in(KV_STAGED, KV, rows);
         }
-        let stored = |row: &Row| {
+        let stored = |row: &RawRow| {
             let key = <(i64, i64)>::unpack(&row.key).ok_or(StorageError::NotARow)?;
-            let sound = unseal(KV, &key, &row.value).and_then(split);
-            let Ok((None, _)) = sound else {
+            let verified = verify_checksum(KV, &key, &row.value).and_then(split);
+            let Ok((None, _)) = verified else {
                 return Err(StorageError::NotARow);
             };
             let version = row.value.slice(..row.value.len() - CHECKSUM_BYTES);
             let version = record::decode_kv(version).map_err(|_| StorageError::NotARow)?;
             let stored = encode_version(&version, &mut self.blobs.borrow_mut())?;
-            Ok(Row {
-                value: seal(KV, &key, stored).into(),
+            Ok(RawRow {
+                value: append_checksum(KV, &key, stored).into(),
                 ..row.clone()
             })
         };
@@ -169,14 +173,14 @@ impl Tables<'_> {
     }
 
     /// Releases the blobs that the rows of `table` refer to, before the table is deleted.
-    fn let_go_of_table<K: RowKey>(
+    fn release_table_blobs<K: RowKey>(
         &self,
-        table: SealedTable<K>,
-        sealed_as: SealedTable<K>,
+        table: ChecksummedTable<K>,
+        checksum_table: ChecksummedTable<K>,
     ) -> Result<(), StorageError> {
         let blobs = self.health.guard(|| {
-            let table = Guarded::new(self.transaction.open_table(table)?);
-            blobs_in(&*table, sealed_as)
+            let table = PanicGuard::new(self.transaction.open_table(table)?);
+            blobs_in(&*table, checksum_table)
         })?;
         let mut change = self.blobs.borrow_mut();
         blobs.into_iter().for_each(|blob| change.free(blob));
@@ -190,25 +194,25 @@ impl Tables<'_> {
     /// Returns [`StorageError::Corrupt`] if the staged state cannot be read or does not match `snapshot`. The caller
     /// must then drop the transaction.
     pub(crate) fn install(&mut self, snapshot: &SnapshotMetadata) -> Result<Image, StorageError> {
-        let meta = self.put_in_place(snapshot)?;
+        let meta = self.swap_in_staged(snapshot)?;
         let read = || load_image(self.transaction, meta, &mut Vec::new());
         let read = self.health.guard(read);
-        let (image, kept) = read?;
+        let (image, kv_bytes) = read?;
         if conf_state(&image.members) != *snapshot.get_conf_state() {
             return Err(StorageError::corrupt(
                 "a snapshot names other members than its state",
             ));
         }
-        self.kept.set(kept);
+        self.kv_bytes.set(kv_bytes);
         Ok(image)
     }
 
-    /// Installs the staged snapshot like [`Tables::install`], but returns only the new metadata instead of reading the
+    /// Installs the staged snapshot like [`WriteTables::install`], but returns only the new metadata instead of reading the
     /// state back.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Tables::install`].
-    pub(in crate::storage) fn put_in_place(
+    /// Fails in the same cases as [`WriteTables::install`].
+    pub(in crate::storage) fn swap_in_staged(
         &mut self,
         snapshot: &SnapshotMetadata,
     ) -> Result<Meta, StorageError> {
@@ -222,8 +226,8 @@ impl Tables<'_> {
                 snapshot.index, meta.applied_index
             )));
         }
-        self.let_go_of_table(KV, KV)?;
-        self.let_go_of_table(LOG, LOG)?;
+        self.release_table_blobs(KV, KV)?;
+        self.release_table_blobs(LOG, LOG)?;
         self.health.guard(|| {
             let transaction = self.transaction;
             transaction.delete_table(STATE_STAGED)?;
@@ -235,7 +239,7 @@ impl Tables<'_> {
             self.replace(MEMBERS, MEMBERS_STAGED)?;
             self.replace(V2, V2_STAGED)?;
             transaction.delete_table(LOG)?;
-            drop(Guarded::new(transaction.open_table(LOG)?));
+            drop(PanicGuard::new(transaction.open_table(LOG)?));
             Ok(())
         })?;
         self.put_meta_row(STATE_KEY, &state)?;
@@ -247,17 +251,17 @@ impl Tables<'_> {
 
     fn staged_state(&self) -> Result<Vec<u8>, StorageError> {
         self.health.guard(|| {
-            let staged = Guarded::new(self.transaction.open_table(STATE_STAGED)?);
+            let staged = PanicGuard::new(self.transaction.open_table(STATE_STAGED)?);
             let row = redb::ReadableTable::get(&*staged, STATE_KEY)?;
             let row = row.ok_or_else(|| StorageError::corrupt("a snapshot without its state"))?;
-            Ok(unseal(META, &STATE_KEY, row.value())?.to_vec())
+            Ok(verify_checksum(META, &STATE_KEY, row.value())?.to_vec())
         })
     }
 
     fn replace<K: RowKey>(
         &self,
-        table: SealedTable<K>,
-        staged: SealedTable<K>,
+        table: ChecksummedTable<K>,
+        staged: ChecksummedTable<K>,
     ) -> Result<(), StorageError> {
         self.transaction.delete_table(table)?;
         self.transaction.rename_table(staged, table)?;

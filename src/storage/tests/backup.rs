@@ -1,12 +1,12 @@
 //! Tests of backup and restore: a restored cluster has the state that was backed up.
 
-use super::{IDENTITY, Memory, apply, ops};
-use crate::bolt::{Pages, Tree};
+use super::{IDENTITY, SharedMemory, apply, ops};
+use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::mvccpb;
 use crate::state::v2;
 use crate::state::{
     DeleteRange, Image, KvRevision, LeaseGrant, LeaseRecord, Meta, Op, PasswordHash, Permission,
-    PermissionKind, Put, RawRange, State, UserAdd, UserRecord, Values as _, whole_roles,
+    PermissionKind, Put, RawRange, State, UserAdd, UserRecord, Values as _, merge_role_rows,
 };
 use crate::storage::{Backup, BackupError, BackupFile, Storage};
 use bytes::Bytes;
@@ -15,8 +15,9 @@ use std::collections::BTreeMap;
 use std::io::Cursor;
 
 fn new_store() -> (Storage, Image) {
-    let (store, journal) = (Memory::default(), Memory::default());
-    let (storage, loaded) = Storage::open(store, journal, Memory::default(), &IDENTITY, 0).unwrap();
+    let (store, journal) = (SharedMemory::default(), SharedMemory::default());
+    let (storage, loaded) =
+        Storage::open(store, journal, SharedMemory::default(), &IDENTITY, 0).unwrap();
     (storage, loaded.image)
 }
 
@@ -71,7 +72,7 @@ fn history() -> Vec<Op> {
 }
 
 #[test]
-fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
+fn restore_recovers_everything_except_tokens_members_and_v2() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
     let mut backup = Backup::new(storage.snapshot().unwrap()).unwrap();
@@ -108,7 +109,10 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         };
         (id, lease)
     };
-    assert_eq!(whole_roles(after.roles.clone()), whole_roles(before.roles));
+    assert_eq!(
+        merge_role_rows(after.roles.clone()),
+        merge_role_rows(before.roles)
+    );
     let expected = Image {
         meta: Meta {
             generation: after.meta.generation,
@@ -139,57 +143,61 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
 /// Builds an etcd database with the given versions of the key `k`, by revision. `Some(true)` is a put, `Some(false)` a
 /// deletion, and `None` a revision bump marker.
 fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> Vec<u8> {
-    let place = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
-    let mut pages = Pages::new(4096);
-    let mut own = Tree::default();
+    let revision_key = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
+    let mut pages = PageWriter::new(4096);
+    let mut own = TreeBuilder::default();
     own.row(b"format", &format.to_be_bytes(), &mut pages);
     let own = own.finish(&mut pages);
-    let mut keys = Tree::default();
+    let mut keys = TreeBuilder::default();
     for (main, version) in versions {
         let mut row = mvccpb::KeyValue {
             key: Bytes::from_static(b"k"),
             ..mvccpb::KeyValue::default()
         };
-        let mut place = place(*main);
+        let mut revision_key = revision_key(*main);
         match version {
             Some(true) => {
                 (row.create_revision, row.mod_revision, row.version) = (*main, *main, 1);
             }
-            Some(false) => place.push(b't'),
+            Some(false) => revision_key.push(b't'),
             None => row.key.clear(),
         }
-        keys.row(&place, &row.encode_to_vec(), &mut pages);
+        keys.row(&revision_key, &row.encode_to_vec(), &mut pages);
     }
     let keys = keys.finish(&mut pages);
-    let mut meta = Tree::default();
-    meta.row(b"finishedCompactRev", &place(1), &mut pages);
-    meta.row(b"scheduledCompactRev", &place(compaction), &mut pages);
+    let mut meta = TreeBuilder::default();
+    meta.row(b"finishedCompactRev", &revision_key(1), &mut pages);
+    meta.row(
+        b"scheduledCompactRev",
+        &revision_key(compaction),
+        &mut pages,
+    );
     let meta = meta.finish(&mut pages);
-    let mut names = Tree::default();
+    let mut names = TreeBuilder::default();
     for (name, root) in [("gatehouse", own), ("key", keys), ("meta", meta)] {
         names.bucket(name.as_bytes(), root, &mut pages);
     }
     let root = names.finish(&mut pages);
-    let mut file = Pages::first_two(4096, root, pages.count());
+    let mut file = PageWriter::first_two(4096, root, pages.count());
     file.extend(pages.take());
     file
 }
 
 #[test]
-fn versions_that_etcd_has_given_up_do_not_count() {
-    let (put, deletion, left_out) = (Some(true), Some(false), None);
+fn restore_skips_versions_that_etcd_has_compacted() {
+    let (put, deletion, bump) = (Some(true), Some(false), None);
     // Columns: the versions, the scheduled compaction, the revisions that are kept, and the resulting compacted and
     // latest revision.
-    type Row<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
-    let rows: [Row<'_>; 7] = [
+    type TestCase<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
+    let rows: [TestCase<'_>; 7] = [
         (&[(2, put), (3, put), (4, put)], 1, &[2, 3, 4], [1, 4]),
         (&[(2, put), (3, put), (4, put)], 3, &[3, 4], [3, 4]),
         (&[(2, put), (3, deletion), (4, put)], 3, &[3, 4], [3, 4]),
         (&[(2, put), (3, deletion), (4, put)], 4, &[4], [4, 4]),
         (&[(2, put), (3, deletion)], 3, &[3], [3, 3]),
-        (&[(2, put), (3, put), (900, left_out)], 1, &[3], [900, 900]),
+        (&[(2, put), (3, put), (900, bump)], 1, &[3], [900, 900]),
         (
-            &[(2, put), (900, left_out), (901, put)],
+            &[(2, put), (900, bump), (901, put)],
             900,
             &[2, 901],
             [900, 901],
@@ -209,7 +217,7 @@ fn versions_that_etcd_has_given_up_do_not_count() {
 }
 
 #[test]
-fn a_gap_or_a_later_format_is_refused() {
+fn backup_with_revision_gap_or_newer_format_is_rejected() {
     let put = Some(true);
     for (versions, format, reason) in [
         (
@@ -224,14 +232,14 @@ fn a_gap_or_a_later_format_is_refused() {
         ),
     ] {
         let file = Cursor::new(database(&versions, 1, format));
-        let refused = BackupFile::open(file).unwrap().remarks();
-        assert_eq!(refused.unwrap_err().to_string(), reason);
+        let rejected = BackupFile::open(file).unwrap().remarks();
+        assert_eq!(rejected.unwrap_err().to_string(), reason);
     }
 }
 
 /// The checksum is removed, so damage can be detected only through inconsistencies within the file.
 #[test]
-fn a_damaged_database_of_etcd_is_an_error_or_harmless_but_never_a_panic() {
+fn reading_a_damaged_etcd_snapshot_never_panics() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");
     let mut file = std::fs::read(path).unwrap();
     file.truncate(file.len() / 512 * 512);
@@ -244,14 +252,16 @@ fn a_damaged_database_of_etcd_is_an_error_or_harmless_but_never_a_panic() {
         Ok(rows)
     };
     assert!(read(&file).unwrap() > 10);
-    let mut refused = 0;
-    let places: Vec<usize> = (0..file.len()).filter(|place| file[*place] != 0).collect();
-    for place in places.into_iter().step_by(7) {
+    let mut rejected = 0;
+    let offsets: Vec<usize> = (0..file.len())
+        .filter(|offset| file[*offset] != 0)
+        .collect();
+    for offset in offsets.into_iter().step_by(7) {
         for change in [0x01, 0x80, 0xff] {
-            file[place] ^= change;
-            refused += usize::from(read(&file).is_err());
-            file[place] ^= change;
+            file[offset] ^= change;
+            rejected += usize::from(read(&file).is_err());
+            file[offset] ^= change;
         }
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }

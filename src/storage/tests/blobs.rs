@@ -1,10 +1,10 @@
 //! Tests of the blob file: large values and log entries are stored once, and their space is reused.
 
-use super::journal::Files;
+use super::journal::MemberFiles;
 use super::{append, entries};
 use crate::state::{KvRecord, KvRevision, Meta, Values as _, Write};
 use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
-use crate::storage::{Durability, Place as SnapshotPlace, Storage, StorageError};
+use crate::storage::{Durability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
@@ -49,33 +49,35 @@ pub(super) fn apply(storage: &Storage, writes: &[Write], index: u64) {
         kv_revision: i64::try_from(index).unwrap() + 1,
         ..Meta::default()
     };
-    storage.wrote(writes);
+    storage.buffer_writes(writes);
     let hard_state = HardState {
         commit: index,
         ..HardState::default()
     };
-    storage.applied(Some(meta), &hard_state).unwrap();
+    storage
+        .buffer_applied_state(Some(meta), &hard_state)
+        .unwrap();
 }
 
 pub(super) fn sync(storage: &Storage) {
     storage.begin(Durability::Synced).unwrap().commit().unwrap();
 }
 
-fn used(files: &Files) -> usize {
+fn used(files: &MemberFiles) -> usize {
     let mut bytes = vec![0; usize::try_from(files.blobs.len().unwrap()).unwrap()];
     files.blobs.read(0, &mut bytes).unwrap();
     bytes.iter().filter(|byte| **byte != 0).count()
 }
 
 #[test]
-fn an_entry_and_its_value_share_their_bytes_in_one_transaction_and_in_two() {
+fn entry_and_value_share_one_blob_within_and_across_transactions() {
     for stored_between in [false, true] {
-        let files = Files::default();
+        let files = MemberFiles::default();
         let (storage, _) = files.open();
         let (entry, write) = put(1, 7);
         append(&storage, std::slice::from_ref(&entry), 0, 0);
         if stored_between {
-            storage.store_ahead().unwrap();
+            storage.flush_write_buffer().unwrap();
         }
         apply(&storage, &[write], 1);
         sync(&storage);
@@ -89,8 +91,8 @@ fn an_entry_and_its_value_share_their_bytes_in_one_transaction_and_in_two() {
 }
 
 #[test]
-fn room_is_used_again_but_not_under_those_who_read() {
-    let files = Files::default();
+fn blob_space_is_reused_only_after_its_readers_are_gone() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     let mut early = None;
     for index in 1..=200 {
@@ -107,8 +109,8 @@ fn room_is_used_again_but_not_under_those_who_read() {
         }
         if index > 5 {
             let transaction = storage.begin(Durability::Synced).unwrap();
-            let gone = index - 5..index - 4;
-            transaction.tables().truncate(gone, 1).unwrap();
+            let removed = index - 5..index - 4;
+            transaction.tables().truncate(removed, 1).unwrap();
             transaction.commit().unwrap();
         }
     }
@@ -121,11 +123,11 @@ fn room_is_used_again_but_not_under_those_who_read() {
     for index in 201..=400 {
         let (entry, write) = put(index, 3);
         append(&storage, &[entry], index - 1, index - 1);
-        let gone = Write::KvGone(at(i64::try_from(index).unwrap()));
-        apply(&storage, &[write, gone], index);
+        let removed = Write::KvGone(at(i64::try_from(index).unwrap()));
+        apply(&storage, &[write, removed], index);
         let transaction = storage.begin(Durability::Synced).unwrap();
-        let gone = index - 5..index - 4;
-        transaction.tables().truncate(gone, 1).unwrap();
+        let removed = index - 5..index - 4;
+        transaction.tables().truncate(removed, 1).unwrap();
         transaction.commit().unwrap();
     }
     let after = files.blobs.len().unwrap();
@@ -135,8 +137,8 @@ fn room_is_used_again_but_not_under_those_who_read() {
 }
 
 #[test]
-fn what_a_dropped_transaction_wrote_takes_no_room() {
-    let files = Files::default();
+fn dropped_transaction_frees_its_blobs() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     for _ in 0..500 {
         let transaction = storage.begin(Durability::Synced).unwrap();
@@ -154,8 +156,8 @@ fn what_a_dropped_transaction_wrote_takes_no_room() {
 }
 
 #[test]
-fn a_value_that_rots_is_an_error_and_a_lost_file_is_noticed_at_the_start() {
-    let files = Files::default();
+fn corrupt_blob_fails_the_read_and_missing_blob_file_fails_startup() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     let (entry, write) = put(1, 7);
     append(&storage, &[entry], 0, 0);
@@ -168,14 +170,14 @@ fn a_value_that_rots_is_an_error_and_a_lost_file_is_noticed_at_the_start() {
     assert!(error.to_string().contains("checksum"), "{error}");
     drop(storage);
     let mut files = files.crashed();
-    files.blobs = super::journal::Durable::default();
-    let refused = files.try_open().map(drop).unwrap_err().to_string();
-    assert!(refused.contains("the file of large values"), "{refused}");
+    files.blobs = super::journal::CrashableFile::default();
+    let rejected = files.try_open().map(drop).unwrap_err().to_string();
+    assert!(rejected.contains("the file of large values"), "{rejected}");
 }
 
 #[test]
-fn entries_that_are_replaced_leave_their_room() {
-    let files = Files::default();
+fn overwritten_log_entries_free_their_blobs() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=50, 1), 0, 0);
     let before = files.blobs.len().unwrap();
@@ -188,8 +190,8 @@ fn entries_that_are_replaced_leave_their_room() {
 }
 
 #[test]
-fn a_store_built_anew_packs_large_values_as_well() {
-    let files = Files::default();
+fn defragmentation_shrinks_the_blob_file() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=100 {
         let (entry, write) = put(index, 1 + u8::try_from(index).unwrap());
@@ -198,17 +200,19 @@ fn a_store_built_anew_packs_large_values_as_well() {
     }
     // Remove all versions except every tenth, and all log entries except the last two.
     let main = |index: u64| i64::try_from(index).unwrap() + 1;
-    let gone = (1..=100).filter(|index| index % 10 != 0);
-    let gone: Vec<_> = gone.map(|index| Write::KvGone(at(main(index)))).collect();
-    apply(&storage, &gone, 100);
+    let removed = (1..=100).filter(|index| index % 10 != 0);
+    let removed: Vec<_> = removed
+        .map(|index| Write::KvGone(at(main(index))))
+        .collect();
+    apply(&storage, &removed, 100);
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().truncate(1..99, 1).unwrap();
     transaction.commit().unwrap();
     let before = files.blobs.len().unwrap();
-    let new = super::journal::Durable::default();
-    let rebuilt = storage.rebuild(new.clone()).unwrap();
-    storage.go_on_in(rebuilt);
-    storage.shorten().unwrap();
+    let new = super::journal::CrashableFile::default();
+    let defragmented = storage.defragment_into(new.clone()).unwrap();
+    storage.switch_to(defragmented);
+    storage.truncate_blob_file().unwrap();
     let after = files.blobs.len().unwrap();
     assert!(after < before / 5, "{before} {after}");
     let kept = |storage: &Storage| {
@@ -228,8 +232,8 @@ fn a_store_built_anew_packs_large_values_as_well() {
 
 /// Apply refers to the entry's blob instead of writing the value again, and defragmentation moves that blob.
 #[test]
-fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
-    let files = Files::default();
+fn entry_applied_after_defragmentation_keeps_its_value() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     let mut writes = Vec::new();
     for index in 1..=20 {
@@ -239,15 +243,15 @@ fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
     }
     let last = writes.pop().unwrap();
     apply(&storage, &writes, 19);
-    let gone: Vec<_> = (2..=20).map(|main| Write::KvGone(at(main))).collect();
-    apply(&storage, &gone, 19);
+    let removed: Vec<_> = (2..=20).map(|main| Write::KvGone(at(main))).collect();
+    apply(&storage, &removed, 19);
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().truncate(1..20, 1).unwrap();
     transaction.commit().unwrap();
-    let new = super::journal::Durable::default();
-    let rebuilt = storage.rebuild(new.clone()).unwrap();
-    storage.go_on_in(rebuilt);
-    storage.shorten().unwrap();
+    let new = super::journal::CrashableFile::default();
+    let defragmented = storage.defragment_into(new.clone()).unwrap();
+    storage.switch_to(defragmented);
+    storage.truncate_blob_file().unwrap();
     apply(&storage, &[last], 20);
     for index in 21..=60 {
         let (entry, write) = put(index, 200);
@@ -260,8 +264,8 @@ fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
 }
 
 #[test]
-fn entries_that_the_journal_replaces_at_a_start_are_let_go_of_once() {
-    let files = Files::default();
+fn entries_overwritten_during_replay_are_released_only_once() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
     let transaction = storage.begin(Durability::Journaled).unwrap();
@@ -279,8 +283,8 @@ fn entries_that_the_journal_replaces_at_a_start_are_let_go_of_once() {
 }
 
 #[test]
-fn the_journal_refers_to_many_large_entries_instead_of_holding_them() {
-    let files = Files::default();
+fn journal_refers_to_large_batches_in_the_blob_file() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     let count = (BY_REFERENCE_BYTES_MIN / LARGE + 1) as u64;
     let (entries, writes): (Vec<_>, Vec<_>) = (1..=count).map(|index| put(index, 7)).unzip();

@@ -1,31 +1,31 @@
 //! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
-use super::{IDENTITY, Memory, append, entries};
-use crate::storage::{Durability, Loaded, Storage, StorageError};
+use super::{IDENTITY, SharedMemory, append, entries};
+use crate::storage::{Durability, LoadedStore, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
 /// In-memory store, journal and blob file of one member.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Files {
-    pub(super) store: Durable,
-    pub(super) journal: Durable,
-    pub(super) blobs: Durable,
+pub(super) struct MemberFiles {
+    pub(super) store: CrashableFile,
+    pub(super) journal: CrashableFile,
+    pub(super) blobs: CrashableFile,
 }
 
-impl Files {
-    pub(super) fn open(&self) -> (Storage, Loaded) {
+impl MemberFiles {
+    pub(super) fn open(&self) -> (Storage, LoadedStore) {
         self.try_open().unwrap()
     }
 
-    pub(super) fn try_open(&self) -> Result<(Storage, Loaded), StorageError> {
+    pub(super) fn try_open(&self) -> Result<(Storage, LoadedStore), StorageError> {
         let (store, journal) = (self.store.clone(), self.journal.clone());
         Storage::open(store, journal, self.blobs.clone(), &IDENTITY, 0)
     }
 
     /// Returns a copy with only the synced contents, as after a power cut.
-    pub(super) fn crashed(&self) -> Files {
-        Files {
+    pub(super) fn crashed(&self) -> MemberFiles {
+        MemberFiles {
             store: self.store.crashed(),
             journal: self.journal.crashed(),
             blobs: self.blobs.crashed(),
@@ -35,42 +35,42 @@ impl Files {
 
 /// An in-memory file that keeps only its synced contents in a crash.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Durable {
-    view: Memory,
+pub(super) struct CrashableFile {
+    visible: SharedMemory,
     synced: std::sync::Arc<std::sync::Mutex<Vec<u8>>>,
 }
 
-impl Durable {
+impl CrashableFile {
     fn bytes(&self) -> Vec<u8> {
-        let mut bytes = vec![0; usize::try_from(self.view.len().unwrap()).unwrap()];
-        self.view.read(0, &mut bytes).unwrap();
+        let mut bytes = vec![0; usize::try_from(self.visible.len().unwrap()).unwrap()];
+        self.visible.read(0, &mut bytes).unwrap();
         bytes
     }
 
     /// Returns a copy with only the synced contents, as after a power cut.
-    fn crashed(&self) -> Durable {
+    fn crashed(&self) -> CrashableFile {
         let synced = self.synced.lock().unwrap().clone();
-        let view = Memory::default();
+        let view = SharedMemory::default();
         view.set_len(synced.len() as u64).unwrap();
         view.write(0, &synced).unwrap();
-        Durable {
-            view,
+        CrashableFile {
+            visible: view,
             synced: std::sync::Arc::new(std::sync::Mutex::new(synced)),
         }
     }
 }
 
-impl redb::StorageBackend for Durable {
+impl redb::StorageBackend for CrashableFile {
     fn len(&self) -> std::io::Result<u64> {
-        self.view.len()
+        self.visible.len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
-        self.view.read(offset, out)
+        self.visible.read(offset, out)
     }
 
     fn set_len(&self, len: u64) -> std::io::Result<()> {
-        self.view.set_len(len)
+        self.visible.set_len(len)
     }
 
     fn sync_data(&self) -> std::io::Result<()> {
@@ -79,7 +79,7 @@ impl redb::StorageBackend for Durable {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> std::io::Result<()> {
-        self.view.write(offset, data)
+        self.visible.write(offset, data)
     }
 }
 
@@ -92,8 +92,8 @@ pub(super) fn journaled(storage: &Storage, new: &[Entry], term: u64) -> u64 {
 }
 
 #[test]
-fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
-    let files = Files::default();
+fn journaled_entries_are_replayed_in_order_after_a_crash() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=6, 1), 1);
     // Overwrite the tail of the journaled entries, in a transaction that does not sync the store either.
@@ -119,8 +119,8 @@ fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
 }
 
 #[test]
-fn a_store_that_is_closed_in_good_order_still_needs_what_only_the_journal_has() {
-    let files = Files::default();
+fn cleanly_closed_store_replays_entries_that_are_only_in_the_journal() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=2, 1), 0, 0);
     let transaction = storage.begin(Durability::Journaled).unwrap();
@@ -134,8 +134,8 @@ fn a_store_that_is_closed_in_good_order_still_needs_what_only_the_journal_has() 
 }
 
 #[test]
-fn a_journal_ends_where_a_record_is_torn_or_of_an_earlier_generation() {
-    let files = Files::default();
+fn journal_ends_at_a_torn_record_or_an_earlier_generation() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
@@ -143,22 +143,22 @@ fn a_journal_ends_where_a_record_is_torn_or_of_an_earlier_generation() {
     // Sync the store, so that the next record overwrites the first one and the older records remain after it.
     append(&storage, &entries(5..=5, 1), 4, 0);
     journaled(&storage, &entries(6..=6, 1), 1);
-    let sound = files.crashed();
+    let intact = files.crashed();
     drop(storage);
-    assert_eq!(sound.open().1.last_index, 6);
+    assert_eq!(intact.open().1.last_index, 6);
     for byte in [0, 5, 20, 100] {
         let torn = files.crashed();
-        let mut was = [0];
-        torn.journal.read(byte, &mut was).unwrap();
-        torn.journal.write(byte, &[was[0] ^ 1]).unwrap();
+        let mut original = [0];
+        torn.journal.read(byte, &mut original).unwrap();
+        torn.journal.write(byte, &[original[0] ^ 1]).unwrap();
         let opened = torn.open().1;
         assert_eq!(opened.last_index, 5, "byte {byte}");
     }
 }
 
 #[test]
-fn a_full_journal_or_too_much_ahead_asks_for_a_transaction() {
-    let (storage, _) = Files::default().open();
+fn journal_declines_entries_that_overflow_the_write_buffer() {
+    let (storage, _) = MemberFiles::default().open();
     let many = entries(1..=513, 1);
     assert_eq!(
         storage.journal(&many, &HardState::default()).unwrap(),
@@ -177,32 +177,35 @@ fn a_full_journal_or_too_much_ahead_asks_for_a_transaction() {
 }
 
 #[test]
-fn the_transaction_of_a_start_does_not_stand_for_one_that_is_lost() {
-    let files = Files::default();
+fn startup_transaction_does_not_mask_a_lost_commit() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     let newest = journaled(&storage, &entries(1..=1, 1), 1);
-    let rotten = files.crashed();
+    let corrupt = files.crashed();
     drop(storage);
-    rotten.journal.write(20, &[0xff]).unwrap();
-    let (_, loaded) = rotten.open();
-    assert_eq!((loaded.found, loaded.commit), (newest - 1, newest));
+    corrupt.journal.write(20, &[0xff]).unwrap();
+    let (_, loaded) = corrupt.open();
+    assert_eq!(
+        (loaded.recovered_commit, loaded.commit),
+        (newest - 1, newest)
+    );
 }
 
 #[test]
-fn a_damaged_record_that_others_follow_is_no_torn_one() {
-    let files = Files::default();
+fn damaged_record_followed_by_valid_ones_is_corruption() {
+    let files = MemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
     }
     // Damage the length, checksum and message of the first record in turn.
     for byte in [0, 3, 5, 12, 40] {
-        let rotten = files.crashed();
-        let mut was = [0];
-        rotten.journal.read(byte, &mut was).unwrap();
-        rotten.journal.write(byte, &[was[0] ^ 0x11]).unwrap();
-        let refused = rotten.try_open().map(drop);
-        let text = refused.unwrap_err().to_string();
+        let corrupt = files.crashed();
+        let mut original = [0];
+        corrupt.journal.read(byte, &mut original).unwrap();
+        corrupt.journal.write(byte, &[original[0] ^ 0x11]).unwrap();
+        let rejected = corrupt.try_open().map(drop);
+        let text = rejected.unwrap_err().to_string();
         assert!(
             text.contains("damaged at byte 0, and goes on"),
             "byte {byte}: {text}"

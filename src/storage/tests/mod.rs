@@ -4,13 +4,13 @@
 mod backup;
 mod blobs;
 mod journal;
-mod moments;
+mod mismatched_files;
 #[cfg(simulated)]
 mod power_cuts;
 
 use super::tables::FORMAT;
 use super::tables::FORMAT_KEY;
-use super::{Durability, Identity, Loaded, Storage, StorageError};
+use super::{Durability, LoadedStore, Storage, StorageError, StoreIdentity};
 use crate::platform::Disk;
 use crate::state::{
     Authenticate, Caller, Command, Image, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
@@ -24,7 +24,7 @@ use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const IDENTITY: Identity<'_> = Identity {
+const IDENTITY: StoreIdentity<'_> = StoreIdentity {
     version: Version::OLDEST,
     cluster_id: 7,
     member_id: 1,
@@ -33,24 +33,24 @@ const IDENTITY: Identity<'_> = Identity {
         (2, MemberRecord::UNKNOWN),
         (3, MemberRecord::UNKNOWN),
     ],
-    may_begin: true,
+    may_create: true,
     new_store_id: 99,
 };
 const CACHE_BYTES: usize = 1 << 20;
 const PAGE_BYTES: usize = 4096;
 
-struct Place(TempDir);
+struct TempStore(TempDir);
 
-impl Place {
-    fn new() -> Place {
-        Place(TempDir::new().unwrap())
+impl TempStore {
+    fn new() -> TempStore {
+        TempStore(TempDir::new().unwrap())
     }
 
     fn file(&self) -> PathBuf {
         self.0.path().join("store")
     }
 
-    fn open_as(&self, identity: Identity<'_>) -> Result<(Storage, Loaded), StorageError> {
+    fn open_as(&self, identity: StoreIdentity<'_>) -> Result<(Storage, LoadedStore), StorageError> {
         let disk = Disk::file(self.file());
         let opened = Storage::open(
             disk.backend().unwrap(),
@@ -59,11 +59,11 @@ impl Place {
             &identity,
             CACHE_BYTES,
         )?;
-        disk.keep().unwrap();
+        disk.mark_initialised().unwrap();
         Ok(opened)
     }
 
-    fn open(&self) -> (Storage, Loaded) {
+    fn open(&self) -> (Storage, LoadedStore) {
         self.open_as(IDENTITY).unwrap()
     }
 }
@@ -93,10 +93,10 @@ fn append(storage: &Storage, new: &[Entry], last_index: u64, commit: u64) {
 }
 
 #[test]
-fn a_new_store_has_its_members_and_nothing_else() {
-    let place = Place::new();
+fn new_store_contains_only_its_founding_members() {
+    let dir = TempStore::new();
     for _ in 0..2 {
-        let (_, loaded) = place.open();
+        let (_, loaded) = dir.open();
         assert_eq!(loaded.conf_state.voters, [1, 2, 3]);
         assert_eq!((loaded.first_index, loaded.last_index), (1, 0));
         let image = Image {
@@ -108,15 +108,15 @@ fn a_new_store_has_its_members_and_nothing_else() {
 }
 
 #[test]
-fn a_store_of_another_cluster_is_refused() {
-    let place = Place::new();
-    place.open();
-    let refused = place.open_as(Identity {
+fn store_of_another_cluster_is_rejected() {
+    let dir = TempStore::new();
+    dir.open();
+    let rejected = dir.open_as(StoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
     assert!(matches!(
-        refused,
+        rejected,
         Err(StorageError::ForeignCluster {
             found: 7,
             expected: 8
@@ -125,15 +125,15 @@ fn a_store_of_another_cluster_is_refused() {
 }
 
 #[test]
-fn a_store_of_another_member_is_refused() {
-    let place = Place::new();
-    place.open();
-    let refused = place.open_as(Identity {
+fn store_of_another_member_is_rejected() {
+    let dir = TempStore::new();
+    dir.open();
+    let rejected = dir.open_as(StoreIdentity {
         member_id: 2,
         ..IDENTITY
     });
     assert!(matches!(
-        refused,
+        rejected,
         Err(StorageError::ForeignMember {
             found: 1,
             expected: 2
@@ -142,40 +142,40 @@ fn a_store_of_another_member_is_refused() {
 }
 
 #[test]
-fn a_store_is_known_by_its_members_name_or_url_when_the_cluster_has_grown() {
+fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
     let member = |name: &str, url: &str| MemberRecord {
         name: name.to_owned(),
         peer_urls: vec![url.to_owned()],
         ..MemberRecord::default()
     };
-    let place = Place::new();
+    let dir = TempStore::new();
     let first = [(1, member("m1", "http://a:2380"))];
-    let opened = place.open_as(Identity {
+    let opened = dir.open_as(StoreIdentity {
         members: &first,
         ..IDENTITY
     });
     drop(opened.unwrap());
-    for (name, url, is_it) in [
+    for (name, url, is_accepted) in [
         ("m1", "http://a:2380", true),
         ("m1", "http://moved:2380", true),
         ("renamed", "http://a:2380", true),
         ("m2", "http://b:2380", false),
     ] {
         let now = [(5, member(name, url)), (6, member("new", "http://c:2380"))];
-        let opened = place.open_as(Identity {
+        let opened = dir.open_as(StoreIdentity {
             cluster_id: 8,
             member_id: 5,
             members: &now,
             ..IDENTITY
         });
-        assert_eq!(opened.is_ok(), is_it, "{name} {url}");
+        assert_eq!(opened.is_ok(), is_accepted, "{name} {url}");
     }
 }
 
 #[test]
-fn a_store_of_a_newer_format_is_refused_before_anything_else_is_read() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn newer_format_is_rejected_before_the_owner_is_checked() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction
         .tables()
@@ -183,27 +183,27 @@ fn a_store_of_a_newer_format_is_refused_before_anything_else_is_read() {
         .unwrap();
     transaction.commit().unwrap();
     drop(storage);
-    let refused = place.open_as(Identity {
+    let rejected = dir.open_as(StoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
-    let refused = refused.map(drop).unwrap_err();
+    let rejected = rejected.map(drop).unwrap_err();
     assert!(matches!(
-        refused,
+        rejected,
         StorageError::NewerVersion { found, known: FORMAT, writer: Version::CURRENT } if found == FORMAT + 1
     ));
-    let (text, version) = (refused.to_string(), Version::CURRENT.to_string());
+    let (text, version) = (rejected.to_string(), Version::CURRENT.to_string());
     assert_eq!(text.matches(&version).count(), 2, "{text}");
 }
 
 #[test]
-fn a_conflicting_tail_is_replaced() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn conflicting_log_tail_is_replaced() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 2);
     append(&storage, &entries(3..=4, 2), 6, 2);
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!(loaded.last_index, 4);
     assert_eq!(loaded.terms, [(1, 1), (3, 2)]);
     let terms: Vec<_> = storage
@@ -216,9 +216,9 @@ fn a_conflicting_tail_is_replaced() {
 }
 
 #[test]
-fn entries_are_read_up_to_a_size_but_never_none() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn entries_respects_size_limit_but_returns_at_least_one() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
     let count = |max_bytes| storage.entries(2, 7, max_bytes).unwrap().len();
     assert_eq!(count(0), 1);
@@ -231,20 +231,20 @@ fn entries_are_read_up_to_a_size_but_never_none() {
 }
 
 #[test]
-fn what_was_not_committed_is_gone() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn dropped_transaction_is_rolled_back() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().append(&entries(1..=3, 1), 0).unwrap();
     drop(transaction);
     assert!(storage.entries(1, 2, u64::MAX).is_err());
     drop(storage);
-    assert_eq!(place.open().1.last_index, 0);
+    assert_eq!(dir.open().1.last_index, 0);
 }
 
-fn truncate(storage: &Storage, gone: std::ops::Range<u64>, term: u64) {
+fn truncate(storage: &Storage, indices: std::ops::Range<u64>, term: u64) {
     let transaction = storage.begin(Durability::Synced).unwrap();
-    transaction.tables().truncate(gone, term).unwrap();
+    transaction.tables().truncate(indices, term).unwrap();
     transaction.commit().unwrap();
 }
 
@@ -260,46 +260,46 @@ fn apply_up_to(storage: &Storage, index: u64, term: u64) {
 }
 
 #[test]
-fn a_truncated_log_is_found_again_with_the_term_before_it() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn truncated_log_reopens_with_the_term_of_the_previous_entry() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 3);
     append(&storage, &entries(4..=6, 2), 3, 6);
     apply_up_to(&storage, 5, 2);
     truncate(&storage, 1..3, 1);
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!((loaded.first_index, loaded.last_index), (3, 6));
     assert_eq!(loaded.terms, [(2, 1), (4, 2)]);
     truncate(&storage, 3..5, 2);
     drop(storage);
-    let (_, loaded) = place.open();
+    let (_, loaded) = dir.open();
     assert_eq!((loaded.first_index, loaded.terms), (5, vec![(4, 2)]));
 }
 
 #[test]
-fn a_log_that_begins_beyond_what_was_applied_is_corrupt() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn log_starting_after_the_applied_index_is_corrupt() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 6);
     apply_up_to(&storage, 2, 1);
     truncate(&storage, 1..4, 1);
     drop(storage);
-    let refused = place.open_as(IDENTITY).map(drop).unwrap_err();
+    let rejected = dir.open_as(IDENTITY).map(drop).unwrap_err();
     assert!(
-        refused.to_string().contains("the log begins at 4"),
-        "{refused}"
+        rejected.to_string().contains("the log begins at 4"),
+        "{rejected}"
     );
 }
 
 #[test]
-fn a_store_that_was_committed_beyond_its_log_is_corrupt() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn commit_index_beyond_the_log_is_corrupt() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 4);
     drop(storage);
     assert!(matches!(
-        place.open_as(IDENTITY),
+        dir.open_as(IDENTITY),
         Err(StorageError::Corrupt { .. })
     ));
 }
@@ -327,12 +327,14 @@ fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
             "entry {index}: {:?}",
             applied.result
         );
-        storage.wrote(&applied.writes);
+        storage.buffer_writes(&applied.writes);
         let hard_state = HardState {
             commit: count,
             ..HardState::default()
         };
-        storage.applied(Some(state.meta()), &hard_state).unwrap();
+        storage
+            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .unwrap();
     }
     // A synced transaction flushes the write buffer and makes it durable.
     append(storage, &[], count, count);
@@ -340,14 +342,14 @@ fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
 }
 
 #[test]
-fn a_reopened_store_restores_the_same_state() {
-    let place = Place::new();
-    let (storage, loaded) = place.open();
+fn reopened_store_restores_the_same_state() {
+    let dir = TempStore::new();
+    let (storage, loaded) = dir.open();
     let state = apply(&storage, loaded.image, ops());
     let first = *state.image().history.keys().next().unwrap();
     let value = storage.reader().unwrap().value(first).unwrap();
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!(State::restore(loaded.image), state);
     assert_eq!(storage.reader().unwrap().value(first).unwrap(), value);
 }
@@ -414,16 +416,18 @@ fn v2_write(method: v2::Method, path: &str) -> Op {
 }
 
 #[test]
-fn a_store_without_anything_of_the_v2_api_has_no_table_for_it() {
-    let place = Place::new();
-    let (storage, loaded) = place.open();
+fn v2_table_is_created_only_by_the_first_v2_write() {
+    let dir = TempStore::new();
+    let (storage, loaded) = dir.open();
     let state = apply(&storage, loaded.image, vec![Op::RoleAdd("r".into())]);
     let tables = || {
-        let store = storage.opened().database.begin_read().unwrap();
+        let store = storage.store_file().database.begin_read().unwrap();
         store.list_tables().unwrap().count()
     };
     let snapshot = storage.snapshot().unwrap();
-    let (rows, _) = snapshot.rows(&super::Place::START, usize::MAX).unwrap();
+    let (rows, _) = snapshot
+        .rows(&super::SnapshotCursor::START, usize::MAX)
+        .unwrap();
     assert!(
         rows.iter()
             .all(|row| row.table != super::part::RowTable::V2)
@@ -431,25 +435,27 @@ fn a_store_without_anything_of_the_v2_api_has_no_table_for_it() {
     assert_eq!(storage.image().unwrap(), state.image());
     let before = tables();
     let row = Write::V2(v2::Row::Meta(v2::Meta::default()));
-    storage.change(|tables| tables.put_writes(&[row])).unwrap();
+    storage
+        .write_deferred(|tables| tables.put_writes(&[row]))
+        .unwrap();
     assert_eq!(tables(), before + 1);
 }
 
 #[test]
-fn opening_a_damaged_store_is_an_error_or_harmless_but_never_a_panic() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn opening_a_damaged_store_never_panics() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=200, 1), 0, 200);
     drop(storage);
-    let sound = std::fs::read(place.file()).unwrap();
-    let mut refused = 0;
-    for page in 0..sound.len() / PAGE_BYTES {
+    let intact = std::fs::read(dir.file()).unwrap();
+    let mut rejected = 0;
+    for page in 0..intact.len() / PAGE_BYTES {
         let bytes = page * PAGE_BYTES..(page + 1) * PAGE_BYTES;
-        if sound[bytes.clone()].iter().all(|byte| *byte == 0) {
+        if intact[bytes.clone()].iter().all(|byte| *byte == 0) {
             continue;
         }
         for damage in [0x01, 0x5a, 0xff] {
-            let mut damaged = sound.clone();
+            let mut damaged = intact.clone();
             damaged[bytes.clone()].fill(damage);
             let disk = redb::backends::InMemoryBackend::new();
             disk.set_len(damaged.len() as u64).unwrap();
@@ -461,64 +467,64 @@ fn opening_a_damaged_store_is_an_error_or_harmless_but_never_a_panic() {
                 &IDENTITY,
                 CACHE_BYTES,
             ) {
-                Err(_) => refused += 1,
+                Err(_) => rejected += 1,
                 Ok(opened) => drop(opened),
             }
         }
     }
-    assert!(refused > 0, "some damage must have been noticed");
+    assert!(rejected > 0, "some damage must have been noticed");
 }
 
 #[test]
-fn a_creation_that_was_cut_short_is_done_again() {
-    let place = Place::new();
+fn interrupted_store_creation_starts_over() {
+    let dir = TempStore::new();
     // Recreate the state between redb's two syncs: a header without the magic number, and no pages. The file gets its
     // final name only once the creation is complete.
-    let mut file = std::fs::File::create(place.file().with_extension("new")).unwrap();
+    let mut file = std::fs::File::create(dir.file().with_extension("new")).unwrap();
     file.set_len(1 << 20).unwrap();
     file.seek(SeekFrom::Start(9)).unwrap();
     file.write_all(&[3; 200]).unwrap();
     drop(file);
-    assert_eq!(place.open().1.last_index, 0);
+    assert_eq!(dir.open().1.last_index, 0);
 }
 
 #[test]
-fn a_store_without_its_magic_number_is_not_made_anew() {
-    let place = Place::new();
-    drop(place.open());
+fn store_without_magic_number_is_rejected_not_recreated() {
+    let dir = TempStore::new();
+    drop(dir.open());
     let mut file = std::fs::File::options()
         .write(true)
-        .open(place.file())
+        .open(dir.file())
         .unwrap();
     file.write_all(&[0; 9]).unwrap();
     drop(file);
     assert!(matches!(
-        place.open_as(IDENTITY),
+        dir.open_as(IDENTITY),
         Err(StorageError::Corrupt { .. })
     ));
 }
 
 #[test]
-fn a_journal_longer_than_any_can_be_is_refused_and_not_read() {
-    let place = Place::new();
-    drop(place.open());
-    let journal = place.file().with_extension("journal");
+fn oversized_journal_is_rejected_without_being_read() {
+    let dir = TempStore::new();
+    drop(dir.open());
+    let journal = dir.file().with_extension("journal");
     let journal = std::fs::File::options().write(true).open(journal).unwrap();
     journal.set_len(1 << 40).unwrap();
-    let refused = place.open_as(IDENTITY).err().unwrap().to_string();
+    let rejected = dir.open_as(IDENTITY).err().unwrap().to_string();
     assert!(
-        refused.contains("the journal has 1099511627776 bytes"),
-        "{refused}"
+        rejected.contains("the journal has 1099511627776 bytes"),
+        "{rejected}"
     );
 }
 
 /// An in-memory backend that a test can modify while the store has it open.
 #[derive(Clone, Debug, Default)]
-struct Memory(std::sync::Arc<redb::backends::InMemoryBackend>);
+struct SharedMemory(std::sync::Arc<redb::backends::InMemoryBackend>);
 
-impl Memory {
+impl SharedMemory {
     /// Flips one bit in every occurrence of `needle`.
-    fn rot(&self, needle: &[u8]) {
+    fn corrupt(&self, needle: &[u8]) {
         let mut bytes = vec![0; usize::try_from(self.0.len().unwrap()).unwrap()];
         self.0.read(0, &mut bytes).unwrap();
         let copies = bytes.windows(needle.len()).enumerate();
@@ -528,7 +534,7 @@ impl Memory {
     }
 }
 
-impl redb::StorageBackend for Memory {
+impl redb::StorageBackend for SharedMemory {
     fn len(&self) -> std::io::Result<u64> {
         self.0.len()
     }
@@ -551,11 +557,11 @@ impl redb::StorageBackend for Memory {
 }
 
 #[test]
-fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
-    let (memory, blobs) = (Memory::default(), Memory::default());
+fn row_corrupted_after_open_fails_the_read_and_is_reported() {
+    let (memory, blobs) = (SharedMemory::default(), SharedMemory::default());
     let (storage, _) = Storage::open(
         memory.clone(),
-        Memory::default(),
+        SharedMemory::default(),
         blobs.clone(),
         &IDENTITY,
         0,
@@ -586,7 +592,7 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
         assert_eq!(reader.value(other).unwrap(), large.value);
     }
 
-    memory.rot(&version.key);
+    memory.corrupt(&version.key);
     let error = reader.value(at).unwrap_err().to_string();
     assert!(error.contains("row 2.0 of table `kv`"), "{error}");
     let reported = storage.take_failure();
@@ -594,8 +600,8 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
     // A new reader, such as the one that apply uses, fails too.
     assert!(storage.reader().unwrap().value(at).is_err());
 
-    memory.rot(&[7; 100]);
-    blobs.rot(&[7; 100]);
+    memory.corrupt(&[7; 100]);
+    blobs.corrupt(&[7; 100]);
     let error = storage.entries(1, 4, u64::MAX).unwrap_err().to_string();
     assert!(error.contains("does not match its checksum"), "{error}");
 }

@@ -11,18 +11,18 @@ const BOOTS: u64 = 12;
 
 /// State of one run: its RNG, the entries that must survive, and statistics.
 #[derive(Default)]
-struct Run {
-    drawn: u64,
+struct PowerCutRun {
+    rng_state: u64,
     /// Index of the last durable entry.
     durable: u64,
     /// Number of boots in which the store opened successfully.
     opened: u64,
 }
 
-impl Run {
+impl PowerCutRun {
     fn below(&mut self, limit: u64) -> u64 {
-        self.drawn = xxhash_rust::xxh3::xxh3_64(&self.drawn.to_be_bytes());
-        self.drawn % limit
+        self.rng_state = xxhash_rust::xxh3::xxh3_64(&self.rng_state.to_be_bytes());
+        self.rng_state % limit
     }
 
     /// Generates entries after index `last`. Some batches are so large that their write-ahead log (journal) record
@@ -72,29 +72,29 @@ impl Run {
 }
 
 async fn one_run(seed: u64) -> (u64, u64) {
-    let power = SimDisk::new(seed);
-    let disk = Disk::simulated(power.clone());
-    let mut run = Run {
-        drawn: seed,
-        ..Run::default()
+    let sim_disk = SimDisk::new(seed);
+    let disk = Disk::simulated(sim_disk.clone());
+    let mut run = PowerCutRun {
+        rng_state: seed,
+        ..PowerCutRun::default()
     };
     for boot in 0..BOOTS {
         let fuse = run.below(250);
-        power.set_fuse(Some(fuse).filter(|_| boot + 1 < BOOTS));
+        sim_disk.set_fuse(Some(fuse).filter(|_| boot + 1 < BOOTS));
         if let Err(error) = run.boot(&disk).await {
-            assert!(power.has_no_power(), "seed {seed}, boot {boot}: {error}");
+            assert!(sim_disk.has_no_power(), "seed {seed}, boot {boot}: {error}");
         }
         match run.below(4) {
             // Kill only the process, so that no data is lost.
-            0 => power.cut_power(),
-            _ => power.crash(),
+            0 => sim_disk.cut_power(),
+            _ => sim_disk.crash(),
         }
     }
     (run.durable, run.opened)
 }
 
 #[test]
-fn a_store_opens_again_wherever_the_power_failed() {
+fn store_reopens_after_a_power_cut_at_any_operation() {
     let (mut durable, mut opened) = (0, 0);
     for seed in 0..SEEDS {
         let config = madsim::Config::default();

@@ -1,21 +1,21 @@
 //! The write transaction, which makes related changes durable atomically.
 
-mod journaled;
+mod buffered_writes;
 mod replay;
 
-use super::blobs::{BlobChange, Blobs, go_by_reference, join, split};
+use super::blobs::{BlobChange, BlobFile, join, should_journal_by_reference, split};
+use super::bulk_insert::put_in_order;
 use super::entry::entry_row;
-use super::guarded::{Guarded, Health};
-use super::in_order::put_in_order;
-use super::journal::{Ahead, Journal};
-use super::sealed::{RowKey, SealedTable, seal, unseal};
+use super::journal::{Journal, WriteBuffer};
+use super::panic_guard::{PanicGuard, StoreHealth};
+use super::row_checksum::{ChecksummedTable, RowKey, append_checksum, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, LEASES, LOG, MEMBER_KEY, MEMBERS, META, ROLES, STATE_KEY,
     STORE_ID_KEY, TOKENS, USERS, V2, VERSION_KEY,
 };
 use super::version::{encode_version, size_of_version};
-use super::{Identity, StorageError, record};
+use super::{StorageError, StoreIdentity, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{Meta, Version, Write};
@@ -41,39 +41,39 @@ pub(crate) enum Durability {
 
 /// An open write transaction of the store. Dropping it rolls it back.
 pub(crate) struct Transaction {
-    inner: Guarded<WriteTransaction>,
+    inner: PanicGuard<WriteTransaction>,
     durability: Durability,
     /// The journal record being built, used only with `Durability::Journaled`.
     record: RefCell<pb::JournalRecord>,
     /// Total size in bytes of all key versions, including the changes of this transaction.
-    kept: Cell<u64>,
+    kv_bytes: Cell<u64>,
     /// The changes that this transaction makes to the blob file.
     blobs: RefCell<BlobChange>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
-    shared: Shared,
-    health: Health,
+    shared: SharedWriteState,
+    health: StoreHealth,
 }
 
 /// State shared by all write transactions of a store.
 #[derive(Clone)]
-pub(super) struct Shared {
+pub(super) struct SharedWriteState {
     /// Number of the latest transaction.
-    pub(super) newest: Arc<AtomicU64>,
+    pub(super) last_commit: Arc<AtomicU64>,
     /// Total size in bytes of all key versions.
-    pub(super) kept: Arc<AtomicU64>,
+    pub(super) kv_bytes: Arc<AtomicU64>,
     /// The journal, locked only by the single writer.
     pub(super) journal: Arc<Mutex<Journal>>,
     /// Entries and writes that wait for the next transaction.
-    pub(super) ahead: Arc<Mutex<Ahead>>,
+    pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
     /// The blob file, which holds large values.
-    pub(super) blobs: Blobs,
+    pub(super) blobs: BlobFile,
 }
 
-impl Shared {
+impl SharedWriteState {
     /// Returns whether the store should be synced to bound the replay work at the next start.
     pub(super) fn is_sync_due(&self) -> bool {
-        self.journal().is_full() || self.blobs.are_many()
+        self.journal().is_full() || self.blobs.is_sync_due()
     }
 
     pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
@@ -81,8 +81,10 @@ impl Shared {
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn ahead(&self) -> MutexGuard<'_, Ahead> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn write_buffer(&self) -> MutexGuard<'_, WriteBuffer> {
+        self.write_buffer
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -90,10 +92,10 @@ impl Transaction {
     pub(super) fn begin(
         database: &Database,
         durability: Durability,
-        shared: Shared,
-        health: Health,
+        shared: SharedWriteState,
+        health: StoreHealth,
     ) -> Result<Transaction, StorageError> {
-        let mut inner = Guarded::new(database.begin_write()?);
+        let mut inner = PanicGuard::new(database.begin_write()?);
         let is_full = shared.is_sync_due();
         let durability = match durability {
             Durability::Journaled if is_full => Durability::Synced,
@@ -104,38 +106,38 @@ impl Transaction {
             Durability::Journaled | Durability::Deferred => redb::Durability::None,
         })?;
         // Subtract the buffered versions, because they are counted again when they are stored.
-        let waits = shared.ahead().counted;
-        let kept = Cell::new(shared.kept.load(Ordering::Relaxed) - waits);
+        let buffered_bytes = shared.write_buffer().kv_bytes;
+        let kv_bytes = Cell::new(shared.kv_bytes.load(Ordering::Relaxed) - buffered_bytes);
         let transaction = Transaction {
             inner,
             durability,
             record: RefCell::default(),
-            kept,
-            blobs: RefCell::new(shared.blobs.change()),
+            kv_bytes,
+            blobs: RefCell::new(shared.blobs.begin_change()),
             applied: Cell::default(),
             shared,
             health,
         };
-        transaction.catch_up()?;
+        transaction.store_write_buffer()?;
         Ok(transaction)
     }
 
     /// Stores the contents of the write buffer in this transaction.
-    fn catch_up(&self) -> Result<(), StorageError> {
+    fn store_write_buffer(&self) -> Result<(), StorageError> {
         // Skip the journal, because it already holds the buffered entries.
-        let mut tables = Tables {
+        let mut tables = WriteTables {
             record: None,
             ..self.tables()
         };
-        tables.put_ahead(&self.shared.ahead())
+        tables.put_write_buffer(&self.shared.write_buffer())
     }
 
     /// Returns access to the tables. Drop it before calling [`Transaction::commit`].
-    pub(crate) fn tables(&self) -> Tables<'_> {
-        Tables {
+    pub(crate) fn tables(&self) -> WriteTables<'_> {
+        WriteTables {
             transaction: &self.inner,
             record: (self.durability == Durability::Journaled).then_some(&self.record),
-            kept: &self.kept,
+            kv_bytes: &self.kv_bytes,
             blobs: &self.blobs,
             applied: &self.applied,
             health: &self.health,
@@ -151,7 +153,7 @@ impl Transaction {
     /// Returns [`StorageError::Failed`] on a disk error. Whether the transaction took effect is then unknown until the
     /// store is reopened.
     pub(crate) fn commit(self) -> Result<u64, StorageError> {
-        let number = self.shared.newest.load(Ordering::Relaxed) + 1;
+        let number = self.shared.last_commit.load(Ordering::Relaxed) + 1;
         let mut tables = self.tables();
         tables.put_number(COMMIT_KEY, number)?;
         if self.durability == Durability::Synced {
@@ -171,7 +173,7 @@ impl Transaction {
             inner,
             durability,
             record,
-            kept,
+            kv_bytes,
             blobs,
             applied,
             shared,
@@ -189,40 +191,40 @@ impl Transaction {
             appended.map_err(redb::Error::Io)?;
         }
         if is_synced {
-            let marked = shared.journal().mark(number);
+            let marked = shared.journal().write_mark(number);
             marked.map_err(redb::Error::Io)?;
         }
         health.guard(|| Ok(inner.into_inner().commit()?))?;
         blobs.committed(is_synced, applied.get());
         if is_synced {
-            shared.journal().begin(number);
+            shared.journal().begin_generation(number);
         }
-        *shared.ahead() = Ahead::default();
-        shared.newest.store(number, Ordering::Relaxed);
-        shared.kept.store(kept.get(), Ordering::Relaxed);
+        *shared.write_buffer() = WriteBuffer::default();
+        shared.last_commit.store(number, Ordering::Relaxed);
+        shared.kv_bytes.store(kv_bytes.get(), Ordering::Relaxed);
         Ok(number)
     }
 }
 
-pub(super) type Bytewise<'t, K> = Guarded<Table<'t, K, &'static [u8]>>;
+pub(super) type GuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
 
 /// The tables of an open write transaction. The frequently used ones stay open, because opening a table costs a lookup.
-pub(crate) struct Tables<'t> {
+pub(crate) struct WriteTables<'t> {
     pub(super) transaction: &'t WriteTransaction,
     record: Option<&'t RefCell<pb::JournalRecord>>,
     /// Total size in bytes of all key versions.
-    pub(super) kept: &'t Cell<u64>,
+    pub(super) kv_bytes: &'t Cell<u64>,
     pub(super) blobs: &'t RefCell<BlobChange>,
     applied: &'t Cell<Option<u64>>,
-    pub(super) health: &'t Health,
-    pub(super) meta: Option<Bytewise<'t, &'static str>>,
-    pub(super) log: Option<Bytewise<'t, u64>>,
-    pub(super) kv: Option<Bytewise<'t, (i64, i64)>>,
+    pub(super) health: &'t StoreHealth,
+    pub(super) meta: Option<GuardedTable<'t, &'static str>>,
+    pub(super) log: Option<GuardedTable<'t, u64>>,
+    pub(super) kv: Option<GuardedTable<'t, (i64, i64)>>,
 }
 
-impl<'t> Tables<'t> {
+impl<'t> WriteTables<'t> {
     /// Initialises a new store with its owner, its founding members and empty tables.
-    pub(super) fn create(&mut self, identity: &Identity<'_>) -> Result<(), StorageError> {
+    pub(super) fn create(&mut self, identity: &StoreIdentity<'_>) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
         self.put_number(MEMBER_KEY, identity.member_id)?;
@@ -235,13 +237,13 @@ impl<'t> Tables<'t> {
         })?;
         // Opening a table for writing creates it, and readers rely on these tables existing.
         self.health.guard(|| {
-            opened(&mut self.log, LOG, self.transaction)?;
-            opened(&mut self.kv, KV, self.transaction)?;
-            drop(Guarded::new(self.transaction.open_table(USERS)?));
-            drop(Guarded::new(self.transaction.open_table(ROLES)?));
-            drop(Guarded::new(self.transaction.open_table(TOKENS)?));
-            drop(Guarded::new(self.transaction.open_table(LEASES)?));
-            drop(Guarded::new(self.transaction.open_table(MEMBERS)?));
+            get_or_open(&mut self.log, LOG, self.transaction)?;
+            get_or_open(&mut self.kv, KV, self.transaction)?;
+            drop(PanicGuard::new(self.transaction.open_table(USERS)?));
+            drop(PanicGuard::new(self.transaction.open_table(ROLES)?));
+            drop(PanicGuard::new(self.transaction.open_table(TOKENS)?));
+            drop(PanicGuard::new(self.transaction.open_table(LEASES)?));
+            drop(PanicGuard::new(self.transaction.open_table(MEMBERS)?));
             Ok(())
         })?;
         for (id, member) in identity.members {
@@ -287,8 +289,8 @@ impl<'t> Tables<'t> {
         };
         assert!(first.index <= last_index + 1, "the log has no gap");
         self.health.guard(|| {
-            let log = opened(&mut self.log, LOG, self.transaction)?;
-            let by_reference = go_by_reference(entries);
+            let log = get_or_open(&mut self.log, LOG, self.transaction)?;
+            let by_reference = should_journal_by_reference(entries);
             let rows = entries.iter().map(|entry| {
                 let row = entry_row(entry, &mut self.blobs.borrow_mut())?;
                 if let Some(record) = self.record {
@@ -298,11 +300,11 @@ impl<'t> Tables<'t> {
                     };
                     record.borrow_mut().entries.push(journaled.into());
                 }
-                Ok((entry.index, seal(LOG, &entry.index, row)))
+                Ok((entry.index, append_checksum(LOG, &entry.index, row)))
             });
             let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
-            let let_go = |index: &u64, row: &[u8]| let_go_of_entry(self.blobs, *index, row);
-            put_in_order(log, rows, let_go)?;
+            let release = |index: &u64, row: &[u8]| release_entry_blob(self.blobs, *index, row);
+            put_in_order(log, rows, release)?;
             let left_over = first.index + entries.len() as u64..=last_index;
             if planted(Bug::ConflictingTailKept) {
                 return Ok(None);
@@ -310,7 +312,7 @@ impl<'t> Tables<'t> {
             let first_left_over = left_over.clone().next();
             for stale in left_over {
                 if let Some(row) = log.remove(stale)? {
-                    let_go(&stale, row.value());
+                    release(&stale, row.value());
                 }
             }
             Ok(first_left_over)
@@ -318,18 +320,21 @@ impl<'t> Tables<'t> {
     }
 
     /// Stores the contents of the write buffer.
-    fn put_ahead(&mut self, ahead: &Ahead) -> Result<(), StorageError> {
+    fn put_write_buffer(&mut self, buffer: &WriteBuffer) -> Result<(), StorageError> {
         // Release the journal's blob references, because the log rows take their own.
-        let held = ahead.held.iter();
+        let held = buffer.held_blobs.iter();
         held.for_each(|blob| self.blobs.borrow_mut().free(*blob));
-        if let Some(first) = ahead.entries.first() {
-            self.append(&ahead.entries, first.index - 1)?;
+        if let Some(first) = buffer.entries.first() {
+            self.append(&buffer.entries, first.index - 1)?;
         }
-        if let Some(hard_state) = &ahead.hard_state {
+        if let Some(hard_state) = &buffer.hard_state {
             self.put_hard_state(hard_state)?;
         }
-        self.put_writes(&ahead.writes)?;
-        ahead.state.iter().try_for_each(|meta| self.put_state(meta))
+        self.put_writes(&buffer.writes)?;
+        buffer
+            .state
+            .iter()
+            .try_for_each(|meta| self.put_state(meta))
     }
 
     /// Stores the writes of applied entries, in order.
@@ -340,10 +345,10 @@ impl<'t> Tables<'t> {
                 Write::Kv(..) => {} // Already stored by `put_versions`.
                 Write::KvGone(at) => {
                     self.health.guard(|| {
-                        let table = opened(&mut self.kv, KV, self.transaction)?;
+                        let table = get_or_open(&mut self.kv, KV, self.transaction)?;
                         let key = (at.main, at.sub);
                         if let Some(row) = table.remove(key)? {
-                            let_go_of_version(self.blobs, self.kept, key, row.value());
+                            release_version(self.blobs, self.kv_bytes, key, row.value());
                         }
                         Ok(())
                     })?;
@@ -389,27 +394,28 @@ impl<'t> Tables<'t> {
         let rows = versions.map(|(key, version)| {
             let row = encode_version(version, &mut self.blobs.borrow_mut())?;
             let (blob, _) = split(&row)?;
-            self.kept.set(self.kept.get() + size_of_version(&row, blob));
-            Ok((key, seal(KV, &key, row)))
+            self.kv_bytes
+                .set(self.kv_bytes.get() + size_of_version(&row, blob));
+            Ok((key, append_checksum(KV, &key, row)))
         });
         let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
         self.health.guard(|| {
-            let table = opened(&mut self.kv, KV, self.transaction)?;
+            let table = get_or_open(&mut self.kv, KV, self.transaction)?;
             put_in_order(table, rows, |key, row| {
-                let_go_of_version(self.blobs, self.kept, *key, row);
+                release_version(self.blobs, self.kv_bytes, *key, row);
             })
         })
     }
 
     fn put_row<K: RowKey>(
         &self,
-        table: SealedTable<K>,
+        table: ChecksummedTable<K>,
         key: &K::SelfType<'_>,
         row: Option<Vec<u8>>,
     ) -> Result<(), StorageError> {
-        let row = row.map(|row| seal(table, key, row));
+        let row = row.map(|row| append_checksum(table, key, row));
         self.health.guard(|| {
-            let mut table = Guarded::new(self.transaction.open_table(table)?);
+            let mut table = PanicGuard::new(self.transaction.open_table(table)?);
             match &row {
                 Some(row) => table.insert(key, row.as_slice())?,
                 None => table.remove(key)?,
@@ -423,49 +429,49 @@ impl<'t> Tables<'t> {
     }
 
     pub(super) fn put_meta_row(&mut self, key: &str, row: &[u8]) -> Result<(), StorageError> {
-        let row = seal(META, &key, row.to_vec());
+        let row = append_checksum(META, &key, row.to_vec());
         self.health.guard(|| {
-            opened(&mut self.meta, META, self.transaction)?.insert(key, row.as_slice())?;
+            get_or_open(&mut self.meta, META, self.transaction)?.insert(key, row.as_slice())?;
             Ok(())
         })
     }
 }
 
 /// Releases the blob of a removed log row. If the row is damaged, its blob stays allocated until the next start.
-pub(super) fn let_go_of_entry(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
-    let row = unseal(LOG, &index, row).and_then(split);
+pub(super) fn release_entry_blob(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
+    let row = verify_checksum(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {
         blobs.borrow_mut().free(blob);
     }
 }
 
-/// Releases the blob of a removed key version, and subtracts the version's size from `kept`.
-pub(super) fn let_go_of_version(
+/// Releases the blob of a removed key version, and subtracts the version's size from `kv_bytes`.
+pub(super) fn release_version(
     blobs: &RefCell<BlobChange>,
-    kept: &Cell<u64>,
+    kv_bytes: &Cell<u64>,
     key: (i64, i64),
     row: &[u8],
 ) {
-    let Ok(row) = unseal(KV, &key, row) else {
+    let Ok(row) = verify_checksum(KV, &key, row) else {
         return;
     };
     let blob = split(row).map_or(None, |(blob, _)| blob);
-    let gone = size_of_version(row, blob);
-    kept.set(kept.get().saturating_sub(gone));
+    let removed_bytes = size_of_version(row, blob);
+    kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
     if let Some(blob) = blob {
         blobs.borrow_mut().free(blob);
     }
 }
 
 /// Returns the table cached in `table`, opening it first if necessary.
-pub(super) fn opened<'a, 't, K: RowKey>(
-    table: &'a mut Option<Bytewise<'t, K>>,
-    definition: SealedTable<K>,
+pub(super) fn get_or_open<'a, 't, K: RowKey>(
+    table: &'a mut Option<GuardedTable<'t, K>>,
+    definition: ChecksummedTable<K>,
     transaction: &'t WriteTransaction,
-) -> Result<&'a mut Bytewise<'t, K>, StorageError> {
+) -> Result<&'a mut GuardedTable<'t, K>, StorageError> {
     match table {
         Some(table) => Ok(table),
-        none => Ok(none.insert(Guarded::new(transaction.open_table(definition)?))),
+        none => Ok(none.insert(PanicGuard::new(transaction.open_table(definition)?))),
     }
 }
 

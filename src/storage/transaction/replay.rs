@@ -3,7 +3,7 @@
 use crate::pb::gatehousepb as pb;
 use crate::storage::blobs::split;
 use crate::storage::tables::BLOBS_KEY;
-use crate::storage::{Durability, Storage, StorageError, Tables, load, record};
+use crate::storage::{Durability, Storage, StorageError, WriteTables, load, record};
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
@@ -22,7 +22,7 @@ impl Storage {
         records: &[pb::JournalRecord],
         has_witness: bool,
     ) -> Result<(), StorageError> {
-        let mut last_index = load::last_index(&self.opened().database)?;
+        let mut last_index = load::last_index(&self.store_file().database)?;
         let transaction = self.begin(Durability::Synced)?;
         let mut tables = transaction.tables();
         // The store may have been written by an older server version.
@@ -37,7 +37,9 @@ impl Storage {
         drop(tables);
         if let Some(last) = records.last() {
             // The commit counter may have recorded this number, so the store's number must not fall below it.
-            self.shared.newest.store(last.commit, Ordering::Relaxed);
+            self.shared
+                .last_commit
+                .store(last.commit, Ordering::Relaxed);
         }
         transaction.commit()?;
         Ok(())
@@ -47,11 +49,14 @@ impl Storage {
     fn replay_one(
         &self,
         record: &pb::JournalRecord,
-        tables: &mut Tables<'_>,
+        tables: &mut WriteTables<'_>,
         last_index: u64,
     ) -> Result<u64, StorageError> {
         tables.put_hard_state(&record::decode_hard_state(&record.hard_state)?)?;
-        let entries = record.entries.iter().map(|entry| self.journaled(entry));
+        let entries = record
+            .entries
+            .iter()
+            .map(|entry| self.read_journaled_entry(entry));
         let entries = entries.collect::<Result<Vec<_>, _>>()?;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(last_index);
@@ -67,13 +72,15 @@ impl Storage {
     }
 
     /// Decodes an entry of a journal record, reading its data from the blob file if necessary.
-    fn journaled(&self, entry: &Bytes) -> Result<Entry, StorageError> {
+    fn read_journaled_entry(&self, entry: &Bytes) -> Result<Entry, StorageError> {
         let (Some(blob), rest) = split(entry)? else {
             return record::decode_journaled_entry(entry);
         };
         let mut entry = record::decode_journaled_entry(&Bytes::copy_from_slice(rest))?;
         entry.data = self.shared.blobs.reader().read(blob)?;
-        self.shared.blobs.found(entry.index, &entry.data, blob);
+        self.shared
+            .blobs
+            .register_entry(entry.index, &entry.data, blob);
         Ok(entry)
     }
 }

@@ -5,7 +5,7 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_v2_request::{Caller as PbCaller, Op as PbOp};
 use crate::pb::gatehousepb::v2_auth_write::What;
 use crate::state::v2::{
-    AuthChange, AuthWrite, Caller, Command, Conditions, KeyWrite, Method, Op, Path, Put,
+    AuthChange, AuthWrite, Caller, Command, Conditions, KeyWrite, Method, Op, Path, RecordChange,
     RoleChange, UserChange, UserWrite,
 };
 use crate::state::{PasswordHash, RoleName, UserName};
@@ -201,18 +201,18 @@ fn auth_write_from_pb(write: pb::V2AuthWrite) -> Option<AuthWrite> {
     })
 }
 
-fn put_to_pb<T>(put: &Put<T>) -> (pb::V2Put, Option<&T>) {
+fn put_to_pb<T>(put: &RecordChange<T>) -> (pb::V2Put, Option<&T>) {
     match put {
-        Put::Create(record) => (pb::V2Put::Create, Some(record)),
-        Put::Update(record) => (pb::V2Put::Update, Some(record)),
-        Put::Delete => (pb::V2Put::Delete, None),
+        RecordChange::Create(record) => (pb::V2Put::Create, Some(record)),
+        RecordChange::Update(record) => (pb::V2Put::Update, Some(record)),
+        RecordChange::Delete => (pb::V2Put::Delete, None),
     }
 }
 
-fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<Put<T>> {
+fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<RecordChange<T>> {
     Some(match put {
-        pb::V2Put::Create => Put::Create(record?),
-        pb::V2Put::Update => Put::Update(record?),
-        pb::V2Put::Delete => Put::Delete,
+        pb::V2Put::Create => RecordChange::Create(record?),
+        pb::V2Put::Update => RecordChange::Update(record?),
+        pb::V2Put::Delete => RecordChange::Delete,
     })
 }

@@ -118,11 +118,11 @@ fn change() -> impl Strategy<Value = AuthChange> {
 
 fn put<T: Clone + std::fmt::Debug>(
     record: impl Strategy<Value = T>,
-) -> impl Strategy<Value = Put<T>> {
+) -> impl Strategy<Value = RecordChange<T>> {
     (record, 0..3).prop_map(|(record, kind)| match kind {
-        0 => Put::Create(record),
-        1 => Put::Update(record),
-        _ => Put::Delete,
+        0 => RecordChange::Create(record),
+        1 => RecordChange::Update(record),
+        _ => RecordChange::Delete,
     })
 }
 
@@ -192,18 +192,18 @@ fn row() -> impl Strategy<Value = Row> {
 
 proptest! {
     #[test]
-    fn commands_survive_the_log(command in command()) {
+    fn v2_commands_round_trip_through_protobuf(command in command()) {
         prop_assert_eq!(command_from_pb(command_to_pb(&command)), Some(command));
     }
 
     #[test]
-    fn rows_survive_the_store(row in row()) {
+    fn v2_rows_round_trip_through_their_stored_encoding(row in row()) {
         let (key, value) = row_to_bytes(&row);
         prop_assert_eq!(row_from_bytes(&key, &value.expect("it is there")), Some(row));
     }
 
     #[test]
-    fn what_is_no_row_is_none(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
+    fn decoding_arbitrary_bytes_as_a_row_never_panics(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
         // Random bytes may form a valid row, so this checks only that decoding does not panic.
         let _ = row_from_bytes(&key, &value);
     }

@@ -1,10 +1,10 @@
 //! Checks for the rows of `docs/differences.md` in which Gatehouse differs from etcd on purpose.
 
-use super::contents::{does_nothing, names_empty_range};
-use super::guarded::shown;
+use super::fixture::describe;
+use super::predicates::{has_empty_range, is_empty_txn};
 use super::requests::{grant, put, range, txn};
-use super::{Difference, Mend, Row};
-use crate::differential::request::{Listed, Request};
+use super::{ResponseDiff, Resync, RowCheck};
+use crate::differential::request::{PermissionEntry, Request};
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
@@ -14,106 +14,109 @@ use std::time::Duration;
 const USER_EMPTY: &str = "InvalidArgument: user name is empty";
 const DENIED: &str = "PermissionDenied: permission denied";
 
-pub(super) static ROWS: &[Row] = &[
-    Row {
+pub(super) static ROWS: &[RowCheck] = &[
+    RowCheck {
         id: "empty-txn",
-        shows: |guarded| Box::pin(async { shown(guarded.anyone.txn(txn(vec![])).await) }),
+        run: |guarded| Box::pin(async { describe(guarded.anonymous.txn(txn(vec![])).await) }),
         explains: Some(|difference| {
-            let idle = does_nothing(&difference.step.request);
-            (idle && difference.ours.refused_as(USER_EMPTY)).then_some(Mend::OursAsRoot)
+            let idle = is_empty_txn(&difference.step.request);
+            (idle && difference.ours.failed_with(USER_EMPTY)).then_some(Resync::RetryOnGatehouse)
         }),
     },
-    Row {
+    RowCheck {
         id: "user-get-nobody",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let request = pb::AuthUserGetRequest::default();
-                shown(guarded.anyone.user_get(request).await)
+                describe(guarded.anonymous.user_get(request).await)
             })
         },
         explains: Some(|difference| {
             let Request::UserGet(request) = &difference.step.request else {
                 return None;
             };
-            let refused = difference.ours.refused_as(USER_EMPTY);
+            let refused = difference.ours.failed_with(USER_EMPTY);
             let not_found = "FailedPrecondition: user name not found";
-            (request.name.is_empty() && refused && difference.etcd.refused_as(not_found))
-                .then_some(Mend::Nothing)
+            (request.name.is_empty() && refused && difference.etcd.failed_with(not_found))
+                .then_some(Resync::Nothing)
         }),
     },
-    Row {
+    RowCheck {
         id: "empty-range",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let second = grant("app", 0, "c", "e");
                 guarded.root.role_grant_permission(second).await.unwrap();
-                shown(guarded.alice.range(range("d", "a")).await)
+                describe(guarded.alice.range(range("d", "a")).await)
             })
         },
         explains: Some(|difference| {
-            let empty = names_empty_range(&difference.step.request);
-            (empty && difference.etcd.refused_as(DENIED)).then_some(Mend::EtcdAsOurs)
+            let empty = has_empty_range(&difference.step.request);
+            (empty && difference.etcd.failed_with(DENIED)).then_some(Resync::RetryOnEtcd)
         }),
     },
-    Row {
+    RowCheck {
         id: "auth-status-bad-token",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
-                let bearer = guarded.anyone.presenting("token", "garbage");
-                shown(bearer.auth_status(pb::AuthStatusRequest {}).await)
+                let bearer = guarded.anonymous.with_token("token", "garbage");
+                describe(bearer.auth_status(pb::AuthStatusRequest {}).await)
             })
         },
         explains: Some(|difference| {
             let asked = matches!(difference.step.request, Request::AuthStatus(_));
             let refused = difference
                 .etcd
-                .refused_as("Unauthenticated: invalid auth token");
-            (asked && refused && difference.ours.outcome.is_ok()).then_some(Mend::Nothing)
+                .failed_with("Unauthenticated: invalid auth token");
+            (asked && refused && difference.ours.outcome.is_ok()).then_some(Resync::Nothing)
         }),
     },
-    Row {
+    RowCheck {
         id: "grant-again",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 for (kind, end) in [(0, ""), (1, "c"), (0, "c")] {
                     let grant = grant("app", kind, "b", end);
                     guarded.root.role_grant_permission(grant).await.unwrap();
                 }
-                listed_at(&guarded.root.role_get(role("app")).await.unwrap(), b"b")
+                permissions_at(&guarded.root.role_get(role("app")).await.unwrap(), b"b")
             })
         },
-        explains: Some(granted_again),
+        explains: Some(explain_repeated_grant),
     },
-    Row {
+    RowCheck {
         id: "grant-order",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 for end in ["c", ""] {
                     let grant = grant("app", 0, "b", end);
                     guarded.root.role_grant_permission(grant).await.unwrap();
                 }
-                listed_at(&guarded.root.role_get(role("app")).await.unwrap(), b"b")
+                permissions_at(&guarded.root.role_get(role("app")).await.unwrap(), b"b")
             })
         },
         explains: Some(|difference| {
-            let (etcd, ours) = (difference.etcd.lists()?, difference.ours.lists()?);
-            (etcd == ours).then_some(Mend::Nothing)
+            let (etcd, ours) = (
+                difference.etcd.sorted_permissions()?,
+                difference.ours.sorted_permissions()?,
+            );
+            (etcd == ours).then_some(Resync::Nothing)
         }),
     },
-    Row {
+    RowCheck {
         id: "deep-txn",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let deepest = txn(vec![put("a", false)]);
                 let deep = (1..41).fold(deepest, |inner, _| txn(vec![Op::RequestTxn(inner)]));
-                shown(guarded.root.txn(deep).await)
+                describe(guarded.root.txn(deep).await)
             })
         },
         explains: None,
     },
-    Row {
+    RowCheck {
         id: "unknown-comparison",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let compare = pb::Compare {
                     result: 9,
@@ -124,14 +127,14 @@ pub(super) static ROWS: &[Row] = &[
                     compare: vec![compare],
                     ..txn(vec![put("a", false)])
                 };
-                shown(guarded.root.txn(request).await)
+                describe(guarded.root.txn(request).await)
             })
         },
         explains: None,
     },
-    Row {
+    RowCheck {
         id: "sort-without-order",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 for key in ["bb", "b", "a"] {
                     guarded.root.set(key, "1").await.unwrap();
@@ -150,43 +153,43 @@ pub(super) static ROWS: &[Row] = &[
             };
             let unsaid = request.sort_order == 0 && request.sort_target != 0 && request.limit > 0;
             let both = difference.etcd.outcome.is_ok() && difference.ours.outcome.is_ok();
-            (unsaid && both).then_some(Mend::Nothing)
+            (unsaid && both).then_some(Resync::Nothing)
         }),
     },
-    Row {
+    RowCheck {
         id: "token-from-the-future",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let bearer = guarded
-                    .anyone
-                    .presenting("token", "aaaaaaaaaaaaaaaa.999999999");
+                    .anonymous
+                    .with_token("token", "aaaaaaaaaaaaaaaa.999999999");
                 let call = bearer.range(range("a", ""));
                 match tokio::time::timeout(Duration::from_secs(1), call).await {
-                    Ok(answer) => shown(answer),
+                    Ok(answer) => describe(answer),
                     Err(_) => "no answer".to_owned(),
                 }
             })
         },
         explains: None,
     },
-    Row {
+    RowCheck {
         id: "message-beyond-limits",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let request = pb::PutRequest {
                     key: "a".into(),
                     value: vec![b'x'; 3 << 20].into(),
                     ..Default::default()
                 };
-                let answer = shown(guarded.root.put(request).await);
+                let answer = describe(guarded.root.put(request).await);
                 answer.split(':').next().unwrap().to_owned()
             })
         },
         explains: None,
     },
-    Row {
+    RowCheck {
         id: "hash-kv-fields",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let hash = guarded.root.hash_kv(pb::HashKvRequest::default()).await;
                 match hash.unwrap().auth_hash {
@@ -197,15 +200,15 @@ pub(super) static ROWS: &[Row] = &[
         },
         explains: None,
     },
-    Row {
+    RowCheck {
         id: "downgrade",
-        shows: |guarded| {
+        run: |guarded| {
             Box::pin(async {
                 let question = pb::DowngradeRequest {
                     version: "3.5".to_owned(),
                     ..Default::default()
                 };
-                shown(guarded.root.downgrade(question).await)
+                describe(guarded.root.downgrade(question).await)
             })
         },
         explains: None,
@@ -219,14 +222,14 @@ fn role(name: &str) -> pb::AuthRoleGetRequest {
 }
 
 /// Returns the keys of a range response, in response order and separated by commas.
-fn keys(answer: &pb::RangeResponse) -> String {
+fn keys(response: &pb::RangeResponse) -> String {
     let key = |kv: &gatehouse::pb::mvccpb::KeyValue| String::from_utf8(kv.key.to_vec()).unwrap();
-    answer.kvs.iter().map(key).collect::<Vec<_>>().join(", ")
+    response.kvs.iter().map(key).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats the permissions that start at `key`, for example `read b, write b..c`.
-fn listed_at(answer: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
-    let at_key = answer.perm.iter().filter(|perm| perm.key == key);
+fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
+    let at_key = response.perm.iter().filter(|perm| perm.key == key);
     let one = |perm: &authpb::Permission| {
         let kind = perm.perm_type().as_str_name().to_lowercase();
         match std::str::from_utf8(&perm.range_end).unwrap() {
@@ -239,7 +242,7 @@ fn listed_at(answer: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
 
 /// Explains the `grant-again` row: etcd lists a range twice, while Gatehouse keeps only the last grant. The resync
 /// revokes the range on etcd and grants it again as Gatehouse has it.
-fn granted_again(difference: &Difference<'_>) -> Option<Mend> {
+fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;
     let Request::RoleGet(pb::AuthRoleGetRequest { role }) = &difference.step.request else {
@@ -254,7 +257,7 @@ fn granted_again(difference: &Difference<'_>) -> Option<Mend> {
         }
     }
     let last = kinds.into_iter().map(|((key, end), kind)| (kind, key, end));
-    let last: BTreeSet<Listed> = last.collect();
+    let last: BTreeSet<PermissionEntry> = last.collect();
     if twice.is_empty() || last != ours.iter().cloned().collect() {
         return None;
     }
@@ -275,5 +278,5 @@ fn granted_again(difference: &Difference<'_>) -> Option<Mend> {
             }),
         }));
     }
-    Some(Mend::EtcdAsRoot(requests))
+    Some(Resync::RunOnEtcd(requests))
 }

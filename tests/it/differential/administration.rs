@@ -1,7 +1,7 @@
 //! Generates logins, changes to users and roles, and calls that enable or disable auth.
 
 use super::data;
-use super::draw::{Draw, FIRST_ROLES, FIRST_USERS, PASSWORDS};
+use super::generator::{CallGenerator, FIRST_ROLES, FIRST_USERS, PASSWORDS};
 use super::request::Request;
 use super::step::{Caller, Step};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use gatehouse::pb::etcdserverpb as pb;
 const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghost", ""];
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
-impl Draw {
+impl CallGenerator {
     pub(super) fn login(&mut self) -> Step {
         let name = self.rng.pick(&USERS);
         let password = match self.passwords.get(name) {
@@ -30,7 +30,7 @@ impl Draw {
     }
 
     /// Generates a disruptive call: AuthDisable, AuthEnable or UserDelete.
-    pub(super) fn rarely(&mut self) -> Step {
+    pub(super) fn disruptive_step(&mut self) -> Step {
         let request = match self.rng.below(6) {
             0..2 => pb::AuthDisableRequest {}.into(),
             2..4 => pb::AuthEnableRequest {}.into(),
@@ -44,12 +44,12 @@ impl Draw {
 
     fn user_deletion(&mut self) -> Request {
         let name = self.rng.pick(&USERS).to_owned();
-        self.queue_later(&name);
+        self.queue_recreation(&name);
         pb::AuthUserDeleteRequest { name }.into()
     }
 
     /// Usually queues calls that recreate a deleted initial user, so that the run does not run out of users.
-    fn queue_later(&mut self, user: &str) {
+    fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();
             let caller = Caller::Administrator;

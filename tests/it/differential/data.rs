@@ -18,14 +18,14 @@ const VALUES: [&str; 5] = ["", "1", "2", "3", "longer"];
 
 /// Current revision and compaction revision of the store.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Past {
+pub(super) struct RevisionBounds {
     pub(super) revision: i64,
     pub(super) compacted: i64,
 }
 
-impl Past {
+impl RevisionBounds {
     /// Returns a random revision, usually one that is readable.
-    fn draw(self, rng: &mut Rng) -> i64 {
+    fn random_revision(self, rng: &mut Rng) -> i64 {
         let span = usize::try_from(self.revision - self.compacted).unwrap_or(0) + 1;
         let inside = self.compacted + i64::try_from(rng.below(span.max(1))).unwrap();
         match rng.below(12) {
@@ -40,15 +40,15 @@ impl Past {
 }
 
 /// Generates a random KV request.
-pub(super) fn draw(rng: &mut Rng, past: Past) -> Request {
+pub(super) fn random_request(rng: &mut Rng, revisions: RevisionBounds) -> Request {
     match rng.below(100) {
-        0..38 => range_request(rng, past).into(),
-        38..40 => odd_sort(rng, past).into(),
+        0..38 => range_request(rng, revisions).into(),
+        38..40 => unusual_sort_request(rng, revisions).into(),
         40..58 => put(rng).into(),
         58..70 => delete(rng).into(),
-        70..97 => transaction(rng, past, 2).into(),
+        70..97 => transaction(rng, revisions, 2).into(),
         _ => pb::CompactionRequest {
-            revision: past.draw(rng),
+            revision: revisions.random_revision(rng),
             physical: rng.chance(50),
         }
         .into(),
@@ -101,8 +101,8 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
 /// Generates a range request with an invalid sort order, or with a sort target and a limit but no sort order.
 ///
 /// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
-fn odd_sort(rng: &mut Rng, past: Past) -> pb::RangeRequest {
-    let read = range_request(rng, past);
+fn unusual_sort_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {
+    let read = range_request(rng, revisions);
     if rng.chance(30) {
         return pb::RangeRequest {
             sort_order: 9,
@@ -117,21 +117,31 @@ fn odd_sort(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     }
 }
 
-fn range_request(rng: &mut Rng, past: Past) -> pb::RangeRequest {
+fn range_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {
     let (key, range_end) = range(rng);
     let limit = rng.pick(&[0, 0, 0, 1, 2, 3, 100, -1]);
     let sort_target = rng.pick(&[0, 0, 1, 2, 3, 4]);
     let sort_order = match rng.pick(&[0, 0, 1, 2, 2]) {
-        // Only `odd_sort` generates a sort target and a limit without a sort order.
+        // Only `unusual_sort_request` generates a sort target and a limit without a sort order.
         0 if sort_target != 0 && limit > 0 => 1,
         order => order,
     };
-    let bound = |rng: &mut Rng| if rng.chance(8) { past.draw(rng) } else { 0 };
+    let bound = |rng: &mut Rng| {
+        if rng.chance(8) {
+            revisions.random_revision(rng)
+        } else {
+            0
+        }
+    };
     pb::RangeRequest {
         key,
         range_end,
         limit,
-        revision: if rng.chance(25) { past.draw(rng) } else { 0 },
+        revision: if rng.chance(25) {
+            revisions.random_revision(rng)
+        } else {
+            0
+        },
         sort_order,
         sort_target,
         serializable: rng.chance(30),
@@ -144,7 +154,7 @@ fn range_request(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     }
 }
 
-fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
+fn compare(rng: &mut Rng, revisions: RevisionBounds) -> pb::Compare {
     use pb::compare::TargetUnion;
     let (key, range_end) = range(rng);
     let range_end = if rng.chance(70) {
@@ -155,8 +165,8 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
     let target = rng.pick(&[0, 1, 2, 3, 3, 4]);
     let union = match if rng.chance(4) { 9 } else { target } {
         0 => Some(TargetUnion::Version(rng.pick(&[0, 1, 2]))),
-        1 => Some(TargetUnion::CreateRevision(past.draw(rng))),
-        2 => Some(TargetUnion::ModRevision(past.draw(rng))),
+        1 => Some(TargetUnion::CreateRevision(revisions.random_revision(rng))),
+        2 => Some(TargetUnion::ModRevision(revisions.random_revision(rng))),
         3 => Some(TargetUnion::Value(rng.pick(&VALUES).into())),
         4 => Some(TargetUnion::Lease(rng.pick(&[0, 7]))),
         // A compare without a target value.
@@ -171,32 +181,32 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
     }
 }
 
-fn transaction(rng: &mut Rng, past: Past, depth: usize) -> pb::TxnRequest {
+fn transaction(rng: &mut Rng, revisions: RevisionBounds, depth: usize) -> pb::TxnRequest {
     // About a third of the transactions are read-only, which takes a different path through the server.
     let reads_only = rng.chance(30);
     let branch = |rng: &mut Rng| {
         let length = rng.pick(&[0, 1, 1, 2, 3]);
         (0..length)
-            .map(|_| op(rng, past, depth, reads_only))
+            .map(|_| op(rng, revisions, depth, reads_only))
             .collect()
     };
     let compares = rng.pick(&[0, 0, 1, 1, 2]);
     pb::TxnRequest {
-        compare: (0..compares).map(|_| compare(rng, past)).collect(),
+        compare: (0..compares).map(|_| compare(rng, revisions)).collect(),
         success: branch(rng),
         failure: branch(rng),
     }
 }
 
-fn op(rng: &mut Rng, past: Past, depth: usize, reads_only: bool) -> pb::RequestOp {
+fn op(rng: &mut Rng, revisions: RevisionBounds, depth: usize, reads_only: bool) -> pb::RequestOp {
     let request = match rng.below(40) {
-        _ if reads_only => Some(Op::RequestRange(range_request(rng, past))),
+        _ if reads_only => Some(Op::RequestRange(range_request(rng, revisions))),
         0 => None,
-        1..11 => Some(Op::RequestRange(range_request(rng, past))),
+        1..11 => Some(Op::RequestRange(range_request(rng, revisions))),
         11..24 => Some(Op::RequestPut(put(rng))),
         24..31 => Some(Op::RequestDeleteRange(delete(rng))),
         _ if depth == 0 => Some(Op::RequestPut(put(rng))),
-        _ => Some(Op::RequestTxn(transaction(rng, past, depth - 1))),
+        _ => Some(Op::RequestTxn(transaction(rng, revisions, depth - 1))),
     };
     pb::RequestOp { request }
 }

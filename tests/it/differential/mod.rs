@@ -5,16 +5,16 @@
 
 mod administration;
 mod data;
-mod draw;
+mod generator;
 pub(crate) mod request;
 mod run;
 mod shrink;
 pub(crate) mod step;
 
 use crate::client::block_on;
-use crate::etcd::Version;
-use draw::Draw;
-use run::{Run, Unexplained};
+use crate::etcd::EtcdVersion;
+use generator::CallGenerator;
+use run::{DifferentialRun, UnexplainedDiff};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
@@ -29,7 +29,7 @@ const STEPS: usize = 1_500;
 
 /// Statistics accumulated over all seeds.
 #[derive(Default)]
-struct Sum {
+struct RunTotals {
     calls: u64,
     /// Number of successes and errors by RPC name.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
@@ -38,26 +38,26 @@ struct Sum {
 }
 
 #[test]
-fn no_random_call_is_answered_otherwise_than_by_etcd_but_as_documented() {
-    let Some(version) = Version::installed() else {
+fn random_calls_match_etcd_except_for_documented_differences() {
+    let Some(version) = EtcdVersion::installed() else {
         return;
     };
     let start = Instant::now();
-    let mut sum = Sum::default();
+    let mut totals = RunTotals::default();
     for seed in seeds() {
-        play(version, seed, &mut sum);
+        run_seed(version, seed, &mut totals);
     }
     let seconds = start.elapsed().as_secs_f64();
     eprintln!(
         "{} calls in {seconds:.1} s, and by call [ok, refused]: {:?}",
-        sum.calls, sum.outcomes
+        totals.calls, totals.outcomes
     );
-    eprintln!("differences by row: {:?}", sum.explained);
-    for (call, [ok, refused]) in sum.outcomes {
+    eprintln!("differences by row: {:?}", totals.explained);
+    for (call, [ok, errors]) in totals.outcomes {
         assert!(ok > 0, "{call} never gets anywhere");
         // Gatehouse answers AuthStatus for every caller.
         assert!(
-            refused > 0 || call == "AuthStatus",
+            errors > 0 || call == "AuthStatus",
             "{call} is never refused"
         );
     }
@@ -73,56 +73,56 @@ fn seeds() -> Range<u64> {
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
-fn play(version: Version, seed: u64, sum: &mut Sum) {
-    let mut run = Run::start(version);
-    let mut draw = Draw::new(seed);
+fn run_seed(version: EtcdVersion, seed: u64, totals: &mut RunTotals) {
+    let mut run = DifferentialRun::start(version);
+    let mut generator = CallGenerator::new(seed);
     let mut steps = Vec::new();
-    let end = block_on(async {
+    let result = block_on(async {
         for _ in 0..STEPS {
-            let step = draw.next();
+            let step = generator.next();
             steps.push(step.clone());
-            let answer = run.take(&step).await?;
-            if answer.outcome.is_ok() {
-                draw.heard(&step, &answer);
+            let response = run.execute(&step).await?;
+            if response.outcome.is_ok() {
+                generator.record_success(&step, &response);
             }
         }
-        Ok::<(), Box<Unexplained>>(())
+        Ok::<(), Box<UnexplainedDiff>>(())
     });
-    if let Err(found) = end {
+    if let Err(found) = result {
         drop(run);
         let number = steps.len();
-        let few = shrink::shrink(version, steps);
-        panic!("{}", report(seed, number, &found, &few));
+        let minimised = shrink::shrink(version, steps);
+        panic!("{}", report(seed, number, &found, &minimised));
     }
-    sum.calls += steps.len() as u64;
-    for (call, [ok, refused]) in run.outcomes {
-        let counted = sum.outcomes.entry(call).or_default();
+    totals.calls += steps.len() as u64;
+    for (call, [ok, errors]) in run.outcomes {
+        let counted = totals.outcomes.entry(call).or_default();
         counted[0] += ok;
-        counted[1] += refused;
+        counted[1] += errors;
     }
     for (row, count) in run.explained {
-        *sum.explained.entry(row).or_default() += count;
+        *totals.explained.entry(row).or_default() += count;
     }
 }
 
-fn report(seed: u64, number: usize, found: &Unexplained, few: &[Step]) -> String {
+fn report(seed: u64, number: usize, found: &UnexplainedDiff, minimised: &[Step]) -> String {
     use std::fmt::Write as _;
-    let Unexplained {
+    let UnexplainedDiff {
         step,
         etcd,
         ours,
         rows,
-        broken,
+        resync_error,
     } = found;
     let mut text = format!(
         "seed {seed}, step {number}: no row of docs/differences.md explains this\n  {step:?}\n  etcd: {:?}\n  ours: {:?}\n",
         etcd.outcome, ours.outcome
     );
     if !rows.is_empty() {
-        let _ = writeln!(text, "  after {rows:?} {broken}");
+        let _ = writeln!(text, "  after {rows:?} {resync_error}");
     }
-    let _ = writeln!(text, "these {} steps lead there:", few.len());
-    for Step { caller, request } in few {
+    let _ = writeln!(text, "these {} steps lead there:", minimised.len());
+    for Step { caller, request } in minimised {
         let _ = writeln!(text, "  {caller:?}: {request:?}");
     }
     text

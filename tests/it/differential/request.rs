@@ -28,9 +28,9 @@ macro_rules! requests {
             }
 
             /// Sends the request through `client` and returns the normalised response.
-            pub(crate) async fn send(&self, client: &Client) -> Answer {
+            pub(crate) async fn send(&self, client: &Client) -> NormalisedResponse {
                 match self {
-                    $(Request::$variant(message) => Answer::new(client.$call(message.clone()).await),)*
+                    $(Request::$variant(message) => NormalisedResponse::new(client.$call(message.clone()).await),)*
                 }
             }
         }
@@ -64,37 +64,37 @@ requests! {
 
 /// Result of a call, normalised so that it can be compared between two servers.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Answer {
+pub(crate) struct NormalisedResponse {
     /// Debug text of the response with cluster-specific values masked, or the error's code and message.
     pub(crate) outcome: Result<String, String>,
     /// Token from an Authenticate response.
     pub(crate) token: Option<String>,
     /// Permissions from a RoleGet response.
-    pub(crate) permissions: Option<Vec<Listed>>,
+    pub(crate) permissions: Option<Vec<PermissionEntry>>,
 }
 
 /// Permission of a role: its type, key and range end.
-pub(crate) type Listed = (i32, Vec<u8>, Vec<u8>);
+pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
 /// Access to the response fields that the test needs as values, not only as text.
-trait Reply: Debug {
+trait ResponseFields: Debug {
     fn token(&self) -> Option<String> {
         None
     }
 
-    fn permissions(&self) -> Option<Vec<Listed>> {
+    fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         None
     }
 }
 
-impl Reply for pb::AuthenticateResponse {
+impl ResponseFields for pb::AuthenticateResponse {
     fn token(&self) -> Option<String> {
         Some(self.token.clone())
     }
 }
 
-impl Reply for pb::AuthRoleGetResponse {
-    fn permissions(&self) -> Option<Vec<Listed>> {
+impl ResponseFields for pb::AuthRoleGetResponse {
+    fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         let listed = |perm: &gatehouse::pb::authpb::Permission| {
             (perm.perm_type, perm.key.to_vec(), perm.range_end.to_vec())
         };
@@ -103,7 +103,7 @@ impl Reply for pb::AuthRoleGetResponse {
 }
 
 macro_rules! plain_replies {
-    ($($message:ident)*) => { $(impl Reply for pb::$message {})* };
+    ($($message:ident)*) => { $(impl ResponseFields for pb::$message {})* };
 }
 
 plain_replies! {
@@ -115,9 +115,9 @@ plain_replies! {
     AuthRoleGrantPermissionResponse AuthRoleRevokePermissionResponse
 }
 
-impl Answer {
-    fn new<R: Reply>(answer: Result<R, Status>) -> Answer {
-        match answer {
+impl NormalisedResponse {
+    fn new<R: ResponseFields>(result: Result<R, Status>) -> NormalisedResponse {
+        match result {
             Ok(message) => {
                 let token = message.token();
                 let mut text = format!("{message:?}");
@@ -127,27 +127,27 @@ impl Answer {
                 for name in ["cluster_id: ", "member_id: ", "raft_term: "] {
                     text = masked(&text, name);
                 }
-                Answer {
+                NormalisedResponse {
                     outcome: Ok(text),
                     token,
                     permissions: message.permissions(),
                 }
             }
-            Err(status) => Answer {
-                outcome: Err(shown_refusal(&status)),
+            Err(status) => NormalisedResponse {
+                outcome: Err(format_error(&status)),
                 token: None,
                 permissions: None,
             },
         }
     }
 
-    /// Whether the call failed with the given code and message, formatted as by `shown_refusal`.
-    pub(crate) fn refused_as(&self, refusal: &str) -> bool {
-        self.outcome.as_ref().is_err_and(|shown| shown == refusal)
+    /// Whether the call failed with the given code and message, formatted as by `format_error`.
+    pub(crate) fn failed_with(&self, expected: &str) -> bool {
+        self.outcome.as_ref().is_err_and(|error| error == expected)
     }
 
     /// Returns the permissions from a RoleGet response, sorted.
-    pub(crate) fn lists(&self) -> Option<Vec<Listed>> {
+    pub(crate) fn sorted_permissions(&self) -> Option<Vec<PermissionEntry>> {
         let mut listed = self.permissions.clone()?;
         listed.sort();
         Some(listed)
@@ -162,13 +162,13 @@ impl Answer {
     }
 
     /// Whether both responses are equal, ignoring the value of the token.
-    pub(crate) fn is_like(&self, other: &Answer) -> bool {
+    pub(crate) fn is_equivalent(&self, other: &NormalisedResponse) -> bool {
         self.outcome == other.outcome && self.token.is_some() == other.token.is_some()
     }
 }
 
 /// Formats an error as `PermissionDenied: permission denied`, without the `etcdserver: ` prefix.
-pub(crate) fn shown_refusal(status: &Status) -> String {
+pub(crate) fn format_error(status: &Status) -> String {
     let message = status.message();
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     format!("{:?}: {text}", status.code())
@@ -190,7 +190,7 @@ fn masked(text: &str, name: &str) -> String {
 }
 
 #[test]
-fn numbers_that_clusters_do_not_share_are_masked() {
+fn cluster_specific_numbers_are_masked_unless_zero() {
     let text = "ResponseHeader { cluster_id: 12, member_id: 0, revision: 7, raft_term: 2 }";
     assert_eq!(
         masked(&masked(text, "cluster_id: "), "member_id: "),

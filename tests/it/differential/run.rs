@@ -1,20 +1,20 @@
 //! Runs steps on both servers, compares the responses, and finds the row of `docs/differences.md` that explains each
 //! difference.
 
-use super::request::{Answer, Request};
-use super::step::{Caller, Side, Step};
-use crate::differences::{Difference, Mend, Row};
-use crate::etcd::{Etcd, Version};
+use super::request::{NormalisedResponse, Request};
+use super::step::{Caller, ServerSession, Step};
+use crate::differences::{ResponseDiff, Resync, RowCheck};
+use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::Cluster;
 use std::collections::BTreeMap;
 
 /// State of one differential run: a fresh etcd, a fresh Gatehouse member and statistics.
-pub(super) struct Run {
-    _etcd: Etcd,
+pub(super) struct DifferentialRun {
+    _etcd: EtcdCluster,
     _cluster: Cluster,
-    version: Version,
-    etcd: Side,
-    ours: Side,
+    version: EtcdVersion,
+    etcd: ServerSession,
+    ours: ServerSession,
     auth_on: bool,
     /// Number of explained differences by row name.
     pub(super) explained: BTreeMap<&'static str, u64>,
@@ -23,28 +23,28 @@ pub(super) struct Run {
 }
 
 /// Difference between the servers that no row of `docs/differences.md` explains.
-pub(super) struct Unexplained {
+pub(super) struct UnexplainedDiff {
     pub(super) step: Step,
-    pub(super) etcd: Answer,
-    pub(super) ours: Answer,
+    pub(super) etcd: NormalisedResponse,
+    pub(super) ours: NormalisedResponse,
     /// Names of the rows that explained part of the difference.
     pub(super) rows: Vec<&'static str>,
     /// Reason why the servers could not be brought back to the same state, or empty if no row matched.
-    pub(super) broken: String,
+    pub(super) resync_error: String,
 }
 
-impl Run {
+impl DifferentialRun {
     /// Starts both servers.
-    pub(super) fn start(version: Version) -> Run {
+    pub(super) fn start(version: EtcdVersion) -> DifferentialRun {
         let (etcd, cluster) = std::thread::scope(|scope| {
-            let etcd = scope.spawn(Etcd::start);
+            let etcd = scope.spawn(EtcdCluster::start);
             let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
             (etcd.join().unwrap(), cluster)
         });
-        Run {
+        DifferentialRun {
             version,
-            etcd: Side::new(&etcd.address()),
-            ours: Side::new(&cluster.members[0].address()),
+            etcd: ServerSession::new(&etcd.address()),
+            ours: ServerSession::new(&cluster.members[0].address()),
             _etcd: etcd,
             _cluster: cluster,
             auth_on: false,
@@ -55,50 +55,54 @@ impl Run {
 
     /// Runs one step on both servers and leaves them in the same state. Returns the response that reflects the step's
     /// final effect.
-    pub(super) async fn take(&mut self, step: &Step) -> Result<Answer, Box<Unexplained>> {
-        let done = self.compare(step).await?;
+    pub(super) async fn execute(
+        &mut self,
+        step: &Step,
+    ) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
+        let response = self.compare(step).await?;
         match &step.request {
-            Request::AuthEnable(_) if done.outcome.is_ok() => self.auth_on = true,
-            Request::AuthDisable(_) if done.outcome.is_ok() => self.auth_on = false,
+            Request::AuthEnable(_) if response.outcome.is_ok() => self.auth_on = true,
+            Request::AuthDisable(_) if response.outcome.is_ok() => self.auth_on = false,
             _ => {}
         }
-        Ok(done)
+        Ok(response)
     }
 
-    async fn compare(&mut self, step: &Step) -> Result<Answer, Box<Unexplained>> {
-        let (mut etcd, mut ours) = tokio::join!(self.etcd.take(step), self.ours.take(step));
+    async fn compare(&mut self, step: &Step) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
+        let (mut etcd, mut ours) = tokio::join!(self.etcd.execute(step), self.ours.execute(step));
         let counted = self.outcomes.entry(step.request.name()).or_default();
         counted[usize::from(ours.outcome.is_err())] += 1;
-        let mut asked = step.clone();
+        let mut current_step = step.clone();
         let mut rows: Vec<&'static str> = Vec::new();
-        while !etcd.is_like(&ours) {
-            let difference = Difference {
+        while !etcd.is_equivalent(&ours) {
+            let difference = ResponseDiff {
                 version: self.version,
                 auth_on: self.auth_on,
-                step: &asked,
+                step: &current_step,
                 etcd: &etcd,
                 ours: &ours,
             };
             // Several rows may apply to one call, but each row at most once.
-            let mut left = Row::all().filter(|row| !rows.contains(&row.id));
-            let found = left.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
-            let mended = match found {
-                Some((id, mend)) => {
+            let mut remaining = RowCheck::all().filter(|row| !rows.contains(&row.id));
+            let found = remaining.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
+            let resynced = match found {
+                Some((id, action)) => {
                     rows.push(id);
-                    self.mend(mend, &asked.request, &mut etcd, &mut ours).await
+                    self.resync(action, &current_step.request, &mut etcd, &mut ours)
+                        .await
                 }
                 None => Err(String::new()),
             };
-            if let Err(broken) = mended {
-                return Err(Box::new(Unexplained {
+            if let Err(resync_error) = resynced {
+                return Err(Box::new(UnexplainedDiff {
                     step: step.clone(),
                     etcd,
                     ours,
                     rows,
-                    broken,
+                    resync_error,
                 }));
             }
-            asked.caller = Caller::Administrator;
+            current_step.caller = Caller::Administrator;
         }
         for row in rows {
             *self.explained.entry(row).or_default() += 1;
@@ -107,36 +111,36 @@ impl Run {
     }
 
     /// Brings both servers back to the same state, and replaces `etcd` and `ours` with the responses to compare next.
-    async fn mend(
+    async fn resync(
         &mut self,
-        mend: Mend,
+        action: Resync,
         request: &Request,
-        etcd: &mut Answer,
-        ours: &mut Answer,
+        etcd: &mut NormalisedResponse,
+        ours: &mut NormalisedResponse,
     ) -> Result<(), String> {
-        match mend {
-            Mend::Nothing => {}
-            Mend::OursAsRoot => {
+        match action {
+            Resync::Nothing => {}
+            Resync::RetryOnGatehouse => {
                 *ours = self.ours.as_root(request).await;
-                self.ours.keep(request, ours);
+                self.ours.record_credentials(request, ours);
                 return Ok(());
             }
-            Mend::EtcdAsOurs => {
+            Resync::RetryOnEtcd => {
                 *etcd = self.etcd.as_root(request).await;
-                self.etcd.keep(request, etcd);
+                self.etcd.record_credentials(request, etcd);
                 return Ok(());
             }
-            Mend::EtcdAsRoot(requests) => {
+            Resync::RunOnEtcd(requests) => {
                 for request in &requests {
-                    let answer = self.etcd.as_root(request).await;
-                    if let Err(refusal) = answer.outcome {
-                        return Err(format!("etcd refuses {request:?}: {refusal}"));
+                    let response = self.etcd.as_root(request).await;
+                    if let Err(error) = response.outcome {
+                        return Err(format!("etcd refuses {request:?}: {error}"));
                     }
                 }
                 // After the resync, etcd must list the same permissions as Gatehouse.
                 if matches!(request, Request::RoleGet(_)) {
                     *etcd = self.etcd.as_root(request).await;
-                    if etcd.lists() != ours.lists() {
+                    if etcd.sorted_permissions() != ours.sorted_permissions() {
                         return Err("etcd still differs".to_owned());
                     }
                 }

@@ -1,6 +1,6 @@
 //! Replayable steps of the differential test. A step refers to its caller by name, because tokens differ between runs.
 
-use super::request::{Answer, Request};
+use super::request::{NormalisedResponse, Request};
 use crate::client::Client;
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ pub(crate) enum Caller {
     /// No token.
     Anonymous,
     /// This literal string as the token.
-    Presenting(String),
+    LiteralToken(String),
     /// The token from this user's latest login, or an invalid token if the user has not logged in.
     User(String),
     /// The token from this user's second most recent login.
-    Former(String),
+    PreviousLogin(String),
     /// A fresh token for root, or no token if the login fails because auth is disabled.
     Administrator,
 }
@@ -27,44 +27,44 @@ pub(crate) struct Step {
 }
 
 /// Client for one of the two compared servers, with the tokens that this server has issued.
-pub(crate) struct Side {
-    anyone: Client,
+pub(crate) struct ServerSession {
+    anonymous: Client,
     /// Tokens from the latest and the previous login, by user name.
     tokens: BTreeMap<String, (String, String)>,
     root_password: String,
 }
 
 /// Invalid token that is sent for a user who has not logged in.
-const NONE: &str = "none";
+const INVALID_TOKEN: &str = "none";
 
-impl Side {
-    pub(super) fn new(address: &str) -> Side {
-        Side {
-            anyone: Client::anonymous(address),
+impl ServerSession {
+    pub(super) fn new(address: &str) -> ServerSession {
+        ServerSession {
+            anonymous: Client::anonymous(address),
             tokens: BTreeMap::new(),
             root_password: String::new(),
         }
     }
 
     /// Sends the step's request with the credential of its caller.
-    pub(super) async fn take(&mut self, step: &Step) -> Answer {
-        let answer = match self.client(&step.caller) {
+    pub(super) async fn execute(&mut self, step: &Step) -> NormalisedResponse {
+        let response = match self.client(&step.caller) {
             Some(client) => step.request.send(&client).await,
             None => self.as_root(&step.request).await,
         };
-        self.keep(&step.request, &answer);
-        answer
+        self.record_credentials(&step.request, &response);
+        response
     }
 
     /// Records the token or the root password from a successful call, for use in later steps.
-    pub(super) fn keep(&mut self, request: &Request, answer: &Answer) {
-        if answer.outcome.is_err() {
+    pub(super) fn record_credentials(&mut self, request: &Request, response: &NormalisedResponse) {
+        if response.outcome.is_err() {
             return;
         }
         match request {
             Request::Authenticate(login) => {
-                let token = answer.token.clone().unwrap_or_default();
-                let none = || (NONE.to_owned(), NONE.to_owned());
+                let token = response.token.clone().unwrap_or_default();
+                let none = || (INVALID_TOKEN.to_owned(), INVALID_TOKEN.to_owned());
                 let known = self.tokens.entry(login.name.clone()).or_insert_with(none);
                 *known = (token, std::mem::take(&mut known.0));
             }
@@ -79,21 +79,31 @@ impl Side {
     }
 
     /// Sends `request` as [`Caller::Administrator`].
-    pub(super) async fn as_root(&self, request: &Request) -> Answer {
-        match self.anyone.login("root", &self.root_password).await {
-            Ok(token) => request.send(&self.anyone.presenting("token", &token)).await,
-            Err(_) => request.send(&self.anyone).await,
+    pub(super) async fn as_root(&self, request: &Request) -> NormalisedResponse {
+        match self.anonymous.login("root", &self.root_password).await {
+            Ok(token) => {
+                request
+                    .send(&self.anonymous.with_token("token", &token))
+                    .await
+            }
+            Err(_) => request.send(&self.anonymous).await,
         }
     }
 
     fn client(&self, caller: &Caller) -> Option<Client> {
         let token = match caller {
             Caller::Administrator => return None,
-            Caller::Anonymous => return Some(self.anyone.clone()),
-            Caller::Presenting(text) => text,
-            Caller::User(name) => self.tokens.get(name).map_or(NONE, |(last, _)| last),
-            Caller::Former(name) => self.tokens.get(name).map_or(NONE, |(_, former)| former),
+            Caller::Anonymous => return Some(self.anonymous.clone()),
+            Caller::LiteralToken(text) => text,
+            Caller::User(name) => self
+                .tokens
+                .get(name)
+                .map_or(INVALID_TOKEN, |(last, _)| last),
+            Caller::PreviousLogin(name) => self
+                .tokens
+                .get(name)
+                .map_or(INVALID_TOKEN, |(_, former)| former),
         };
-        Some(self.anyone.presenting("token", token))
+        Some(self.anonymous.with_token("token", token))
     }
 }

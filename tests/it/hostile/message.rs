@@ -5,7 +5,7 @@
 use prost::encoding::{WireType, encode_key, encode_varint};
 
 /// Seeded generator of malformed protobuf messages, based on SplitMix64.
-pub(super) struct Draw(u64);
+pub(super) struct MessageFuzzer(u64);
 
 /// Pool of strings: user and role names, keys, a password and edge cases.
 const TEXTS: [&str; 16] = [
@@ -52,9 +52,9 @@ const LARGE: usize = 60_000;
 /// Size of a value that exceeds the request size limit, in bytes.
 const TOO_LARGE: usize = 2_200_000;
 
-impl Draw {
-    pub(super) fn new(seed: u64) -> Draw {
-        Draw(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+impl MessageFuzzer {
+    pub(super) fn new(seed: u64) -> MessageFuzzer {
+        MessageFuzzer(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
     pub(super) fn number(&mut self) -> u64 {
@@ -83,16 +83,16 @@ impl Draw {
     /// Generates a message for the RPC named `call`. It never changes the password of `root`, which would lock out the
     /// only administrator.
     pub(super) fn message(&mut self, call: &str) -> Vec<u8> {
-        let spares_root = call == "UserChangePassword";
+        let avoid_root = call == "UserChangePassword";
         let mut message = Vec::new();
         if self.one_in(300) {
-            self.nest(&mut message);
+            self.nested_txns(&mut message);
             return message;
         }
         if self.one_in(8) {
-            self.fields(&mut message, 0, spares_root);
+            self.arbitrary_fields(&mut message, 0, avoid_root);
         } else {
-            self.fill(&mut message, shape(call), 0, spares_root);
+            self.typed_fields(&mut message, shape(call), 0, avoid_root);
         }
         if self.one_in(20) {
             let kept = self.below(message.len() as u64 + 1);
@@ -102,28 +102,28 @@ impl Draw {
     }
 
     /// Appends fields with the types that the protocol defines, as listed in `shape`.
-    fn fill(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, spares_root: bool) {
+    fn typed_fields(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, avoid_root: bool) {
         for (number, kind) in (1..).zip(shape.chars()) {
             if self.one_in(4) {
                 continue; // Omit the field.
             }
             // Sometimes send the field twice. For a non-repeated field, the last value wins.
             for _ in 0..=u64::from(self.one_in(6)) {
-                self.fill_field(message, number, kind, depth, spares_root);
+                self.typed_field(message, number, kind, depth, avoid_root);
             }
         }
     }
 
-    fn fill_field(
+    fn typed_field(
         &mut self,
         message: &mut Vec<u8>,
         number: u32,
         kind: char,
         depth: u64,
-        spares_root: bool,
+        avoid_root: bool,
     ) {
         let inner = match kind {
-            TEXT => return bytes(message, number, &self.text(spares_root)),
+            TEXT => return bytes(message, number, &self.text(avoid_root)),
             NUMBER => {
                 encode_key(number, WireType::Varint, message);
                 let value = *self.pick(&NUMBERS);
@@ -135,7 +135,7 @@ impl Draw {
                 let at = self.below(most);
                 let call = ["Range", "Put", "DeleteRange", "Txn"][usize::try_from(at).unwrap()];
                 let mut request = Vec::new();
-                self.fill(&mut request, shape(call), depth + 1, spares_root);
+                self.typed_fields(&mut request, shape(call), depth + 1, avoid_root);
                 bytes(&mut operation, u32::try_from(at).unwrap() + 1, &request);
                 return bytes(message, number, &operation);
             }
@@ -145,26 +145,32 @@ impl Draw {
             _ => "n",
         };
         let mut content = Vec::new();
-        self.fill(&mut content, inner, depth + 1, spares_root);
+        self.typed_fields(&mut content, inner, depth + 1, avoid_root);
         bytes(message, number, &content);
     }
 
     /// Appends fields of random wire types, ignoring the protocol's schema.
-    fn fields(&mut self, message: &mut Vec<u8>, depth: u64, spares_root: bool) {
+    fn arbitrary_fields(&mut self, message: &mut Vec<u8>, depth: u64, avoid_root: bool) {
         for number in 1..=12 {
             // Include the first three fields more often, because they hold the main arguments of most calls.
             if self.one_in(if number <= 3 { 4 } else { 2 }) || self.one_in(3) {
                 continue;
             }
-            self.field(message, number, depth, spares_root);
+            self.arbitrary_field(message, number, depth, avoid_root);
         }
         if self.one_in(30) {
-            let odd = u32::try_from(self.below(1 << 29)).unwrap().max(1);
-            self.field(message, odd, depth, spares_root);
+            let unknown_field = u32::try_from(self.below(1 << 29)).unwrap().max(1);
+            self.arbitrary_field(message, unknown_field, depth, avoid_root);
         }
     }
 
-    fn field(&mut self, message: &mut Vec<u8>, number: u32, depth: u64, spares_root: bool) {
+    fn arbitrary_field(
+        &mut self,
+        message: &mut Vec<u8>,
+        number: u32,
+        depth: u64,
+        avoid_root: bool,
+    ) {
         match self.below(20) {
             0..=6 => {
                 encode_key(number, WireType::Varint, message);
@@ -178,24 +184,24 @@ impl Draw {
             8 if self.one_in(5) => encode_key(number, WireType::StartGroup, message),
             8..=10 if depth < 4 => {
                 let mut inner = Vec::new();
-                self.fields(&mut inner, depth + 1, spares_root);
+                self.arbitrary_fields(&mut inner, depth + 1, avoid_root);
                 bytes(message, number, &inner);
             }
             _ => {
-                let text = self.text(spares_root);
+                let text = self.text(avoid_root);
                 bytes(message, number, &text);
             }
         }
     }
 
-    fn text(&mut self, spares_root: bool) -> Vec<u8> {
+    fn text(&mut self, avoid_root: bool) -> Vec<u8> {
         match self.below(400) {
             0 => vec![b'x'; TOO_LARGE],
             1..=4 => vec![b'y'; LARGE],
             5..=20 => vec![0xff, 0xfe, 0x80],
             _ => {
                 let text = *self.pick(&TEXTS);
-                let text = if spares_root && text == "root" {
+                let text = if avoid_root && text == "root" {
                     "bob"
                 } else {
                     text
@@ -206,7 +212,7 @@ impl Draw {
     }
 
     /// Generates nested transactions to a random depth, which may be below or above the decoder's limit.
-    fn nest(&mut self, message: &mut Vec<u8>) {
+    fn nested_txns(&mut self, message: &mut Vec<u8>) {
         for _ in 0..self.below(DEPTH_MAX) {
             // Field 4 of `RequestOp` is `request_txn`, and field 2 of `TxnRequest` is `success`.
             let mut outer = Vec::new();

@@ -23,14 +23,16 @@ fn path(call: &str) -> PathAndQuery {
 }
 
 /// gRPC connection that sends raw bytes instead of encoded messages.
-pub(super) struct Raw(Channel);
+pub(super) struct RawClient(Channel);
 
 /// Open gRPC stream that the client neither closes nor reads.
-pub(super) struct Open(#[expect(dead_code, reason = "it is held, not read")] Streaming<Bytes>);
+pub(super) struct IdleStream(
+    #[expect(dead_code, reason = "it is held, not read")] Streaming<Bytes>,
+);
 
-impl Raw {
-    pub(super) fn new(address: &str) -> Raw {
-        Raw(Channel::new(address, ChannelOptions::default()))
+impl RawClient {
+    pub(super) fn new(address: &str) -> RawClient {
+        RawClient(Channel::new(address, ChannelOptions::default()))
     }
 
     /// Sends one message and waits for the first response or the end of the stream.
@@ -49,17 +51,20 @@ impl Raw {
         }
         let mut client = tonic::client::Grpc::new(self.0.clone());
         ready(&mut client).await?;
-        let answers = client.streaming(request, path(call), AnyBytes).await?;
-        answers.into_inner().message().await.map(drop)
+        let responses = client.streaming(request, path(call), RawCodec).await?;
+        responses.into_inner().message().await.map(drop)
     }
 
     /// Opens a stream, sends one message and leaves the stream open. Returns `None` if the member rejects the stream.
-    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<Open> {
+    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<IdleStream> {
         let messages = iter([Bytes::from(message)]).chain(pending());
         let mut client = tonic::client::Grpc::new(self.0.clone());
         ready(&mut client).await.ok()?;
-        let opened = client.streaming(Request::new(messages), path(call), AnyBytes);
-        opened.await.ok().map(|answers| Open(answers.into_inner()))
+        let opened = client.streaming(Request::new(messages), path(call), RawCodec);
+        opened
+            .await
+            .ok()
+            .map(|responses| IdleStream(responses.into_inner()))
     }
 }
 
@@ -70,24 +75,24 @@ async fn ready(client: &mut tonic::client::Grpc<Channel>) -> Result<(), Status> 
 
 /// Codec that passes message bytes through unchanged.
 #[derive(Clone, Copy)]
-struct AnyBytes;
+struct RawCodec;
 
-impl Codec for AnyBytes {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = AnyBytes;
-    type Decoder = AnyBytes;
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
 
-    fn encoder(&mut self) -> AnyBytes {
+    fn encoder(&mut self) -> RawCodec {
         *self
     }
 
-    fn decoder(&mut self) -> AnyBytes {
+    fn decoder(&mut self) -> RawCodec {
         *self
     }
 }
 
-impl Encoder for AnyBytes {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -97,7 +102,7 @@ impl Encoder for AnyBytes {
     }
 }
 
-impl Decoder for AnyBytes {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -1,7 +1,7 @@
 //! Malformed tokens for the fuzz test. Most messages carry a valid token instead, so that they get past authentication.
 
 use super::KEYS;
-use super::message::Draw;
+use super::message::MessageFuzzer;
 use crate::client::Client;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -9,31 +9,31 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
 /// Metadata keys under which clients send tokens.
-const PLACES: [&str; 2] = ["token", "authorization"];
+const METADATA_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// Token length in bytes that exceeds every server limit.
 const TOO_LONG: usize = 40_000;
 
 /// Pool of malformed and unusual tokens.
-pub(super) struct Tokens(Vec<Vec<u8>>);
+pub(super) struct TokenPool(Vec<Vec<u8>>);
 
-impl Tokens {
+impl TokenPool {
     /// Builds the pool from mutations of a fresh `root` token and from strings that were never valid.
-    pub(super) async fn collect(anyone: &Client) -> Tokens {
-        let good = anyone.login("root", "rootpw").await.unwrap_or_default();
-        let (start, end) = good.split_at(good.len() / 2);
-        let index = good.rsplit('.').next().unwrap_or_default();
+    pub(super) async fn collect(anonymous: &Client) -> TokenPool {
+        let valid = anonymous.login("root", "rootpw").await.unwrap_or_default();
+        let (start, end) = valid.split_at(valid.len() / 2);
+        let index = valid.rsplit('.').next().unwrap_or_default();
         let mut texts: Vec<Vec<u8>> = [
             String::new(),
             ".".to_owned(),
             "..".to_owned(),
             ".".repeat(300),
             "Bearer ".to_owned(),
-            format!("Bearer {good}"),
-            format!("Bearer Bearer {good}"),
-            format!("{good}."),
-            format!(".{good}"),
-            format!("{good}{good}"),
+            format!("Bearer {valid}"),
+            format!("Bearer Bearer {valid}"),
+            format!("{valid}."),
+            format!(".{valid}"),
+            format!("{valid}{valid}"),
             start.to_owned(),
             end.to_owned(),
             format!("x.{index}"),
@@ -49,30 +49,34 @@ impl Tokens {
         .map(String::into_bytes)
         .into();
         texts.push(vec![0xe9, 0xff, b'.', b'1']);
-        texts.extend(signed().into_iter().map(String::into_bytes));
-        Tokens(texts)
+        texts.extend(unusual_jwts().into_iter().map(String::into_bytes));
+        TokenPool(texts)
     }
 
     /// Returns a metadata key with the given valid token (70 %) or a token from the pool (20 %), or `None` (10 %).
-    pub(super) fn draw(&self, draw: &mut Draw, good: &str) -> Option<(&'static str, Vec<u8>)> {
-        let place = *draw.pick(&PLACES);
-        match draw.below(10) {
+    pub(super) fn pick(
+        &self,
+        fuzzer: &mut MessageFuzzer,
+        valid: &str,
+    ) -> Option<(&'static str, Vec<u8>)> {
+        let key = *fuzzer.pick(&METADATA_KEYS);
+        match fuzzer.below(10) {
             0 => None,
-            1..=2 => Some((place, draw.pick(&self.0).clone())),
-            _ => Some((place, good.as_bytes().to_vec())),
+            1..=2 => Some((key, fuzzer.pick(&self.0).clone())),
+            _ => Some((key, valid.as_bytes().to_vec())),
         }
     }
 }
 
 /// Returns JWTs with wrong, missing or unusual claims and headers. Some of them have a valid signature.
-fn signed() -> Vec<String> {
+fn unusual_jwts() -> Vec<String> {
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
-    let right = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
+    let signing_key = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
     // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.
     let public = EncodingKey::from_secret(&read("rsa.pub"));
-    let good = json!({ "username": "root", "revision": 1 });
+    let valid = json!({ "username": "root", "revision": 1 });
     let claims = [
-        good.clone(),
+        valid.clone(),
         json!({}),
         json!([]),
         json!({ "username": "root" }),
@@ -94,12 +98,12 @@ fn signed() -> Vec<String> {
     };
     let mut tokens: Vec<String> = claims
         .iter()
-        .map(|claims| encode(Algorithm::RS256, claims, &right))
+        .map(|claims| encode(Algorithm::RS256, claims, &signing_key))
         .collect();
-    tokens.push(encode(Algorithm::HS256, &good, &public));
-    tokens.push(encode(Algorithm::PS256, &good, &right));
-    tokens.push(encode(Algorithm::RS512, &good, &right));
-    let body = BASE64.encode(good.to_string());
+    tokens.push(encode(Algorithm::HS256, &valid, &public));
+    tokens.push(encode(Algorithm::PS256, &valid, &signing_key));
+    tokens.push(encode(Algorithm::RS512, &valid, &signing_key));
+    let body = BASE64.encode(valid.to_string());
     for header in [
         r#"{"alg":"none"}"#,
         r#"{"alg":"RS256"}"#,

@@ -1,9 +1,9 @@
 //! Tests of the JSON gateway. The main test sends the same sequence of requests to Gatehouse and to Debian's `etcd`.
 
-use super::ask::{Answer, ask, curl};
-use crate::certificates::{TLS, member_flags, with};
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{guard, guard_as};
+use super::client::{HttpResponse, curl, http_request};
+use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{set_up_auth, set_up_auth_with};
 use crate::harness::Cluster;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -14,7 +14,7 @@ use std::path::Path;
 /// Requests as (user, path below `/v3/`, body). Bodies are JSON with single quotes, and their bytes fields are
 /// base64-encoded before sending.
 #[rustfmt::skip]
-const ROWS: &[(&str, &str, &str)] = &[
+const REQUESTS: &[(&str, &str, &str)] = &[
     ("", "kv/put", "{'key':'foo','value':'bar'}"),
     ("", "kv/put", "{'key':'foo','value':'baz','prev_kv':true}"),
     ("", "kv/put", "{'key':'foo','value':'bar','prevKv':true}"),
@@ -97,9 +97,9 @@ const ROWS: &[(&str, &str, &str)] = &[
 ];
 
 /// Names of the fields that hold bytes and are therefore sent in base64.
-const BYTES: [&str; 4] = ["key", "value", "range_end", "rangeEnd"];
+const BYTES_FIELDS: [&str; 4] = ["key", "value", "range_end", "rangeEnd"];
 
-/// Converts a body from `ROWS` to the JSON that is sent.
+/// Converts a body from `REQUESTS` to the JSON that is sent.
 fn body(text: &str) -> String {
     if text.is_empty() {
         return String::new();
@@ -114,7 +114,7 @@ fn encode(json: &mut Value) {
         Value::Object(fields) => {
             for (name, value) in fields {
                 match value {
-                    Value::String(text) if BYTES.contains(&name.as_str()) => {
+                    Value::String(text) if BYTES_FIELDS.contains(&name.as_str()) => {
                         *text = BASE64_STANDARD.encode(&*text);
                     }
                     other => encode(other),
@@ -127,56 +127,56 @@ fn encode(json: &mut Value) {
 }
 
 /// Removes the fields that differ between any two clusters, and `details`, which only later etcd releases have.
-fn comparable(json: &mut Value) {
+fn strip_variable_fields(json: &mut Value) {
     match json {
         Value::Object(fields) => {
             for name in ["cluster_id", "member_id", "raft_term", "token", "details"] {
                 fields.remove(name);
             }
-            fields.values_mut().for_each(comparable);
+            fields.values_mut().for_each(strip_variable_fields);
         }
-        Value::Array(values) => values.iter_mut().for_each(comparable),
+        Value::Array(values) => values.iter_mut().for_each(strip_variable_fields),
         _ => {}
     }
 }
 
 /// JSON gateway client for one server, with a cache of tokens by user.
-struct Server {
+struct GatewayClient {
     address: String,
     tokens: BTreeMap<&'static str, String>,
 }
 
-impl Server {
-    fn new(address: String) -> Server {
+impl GatewayClient {
+    fn new(address: String) -> GatewayClient {
         let tokens = BTreeMap::from([("nobody", "nobody.1".to_owned())]);
-        Server { address, tokens }
+        GatewayClient { address, tokens }
     }
 
-    fn call(&mut self, who: &'static str, path: &str, text: &str) -> Answer {
-        let header = (!who.is_empty()).then(|| format!("Authorization: {}", self.token(who)));
+    fn call(&mut self, user: &'static str, path: &str, text: &str) -> HttpResponse {
+        let header = (!user.is_empty()).then(|| format!("Authorization: {}", self.token(user)));
         let headers: Vec<&str> = header.iter().map(String::as_str).collect();
-        let what = format!("POST /v3/{path}");
-        ask(&self.address, &what, &headers, &body(text))
+        let request_line = format!("POST /v3/{path}");
+        http_request(&self.address, &request_line, &headers, &body(text))
     }
 
-    fn token(&mut self, who: &'static str) -> String {
-        if let Some(token) = self.tokens.get(who) {
+    fn token(&mut self, user: &'static str) -> String {
+        if let Some(token) = self.tokens.get(user) {
             return token.clone();
         }
-        let login = format!("{{'name':'{who}','password':'{who}pw'}}");
-        let answer = self.call("", "auth/authenticate", &login).json();
-        let token = answer["token"].as_str().unwrap().to_owned();
-        self.tokens.insert(who, token.clone());
+        let login = format!("{{'name':'{user}','password':'{user}pw'}}");
+        let response = self.call("", "auth/authenticate", &login).json();
+        let token = response["token"].as_str().unwrap().to_owned();
+        self.tokens.insert(user, token.clone());
         token
     }
 }
 
 /// Returns the status and body of a response, without the HTTP differences that `docs/differences.md` lists.
-fn seen(answer: &Answer) -> (u16, Value) {
-    let text = || Value::String(answer.body.clone());
-    let mut json = serde_json::from_str(&answer.body).unwrap_or_else(|_| text());
-    comparable(&mut json);
-    let status = match (answer.status, json["code"].as_i64()) {
+fn normalise(response: &HttpResponse) -> (u16, Value) {
+    let text = || Value::String(response.body.clone());
+    let mut json = serde_json::from_str(&response.body).unwrap_or_else(|_| text());
+    strip_variable_fields(&mut json);
+    let status = match (response.status, json["code"].as_i64()) {
         (412, Some(9)) => 400,
         (status, _) => status,
     };
@@ -184,26 +184,26 @@ fn seen(answer: &Answer) -> (u16, Value) {
 }
 
 #[test]
-fn calls_as_json_are_answered_as_by_etcd() {
-    if Version::installed().is_none() {
+fn json_gateway_responses_match_etcd() {
+    if EtcdVersion::installed().is_none() {
         return;
     }
     let (etcd, cluster) = (
-        Etcd::start(),
+        EtcdCluster::start(),
         Cluster::start_in_memory(&["--bcrypt-cost=4"]),
     );
-    let mut theirs = Server::new(etcd.address());
-    let mut ours = Server::new(cluster.members[0].address());
+    let mut theirs = GatewayClient::new(etcd.address());
+    let mut ours = GatewayClient::new(cluster.members[0].address());
     let mut different = Vec::new();
-    for (who, path, text) in ROWS {
+    for (user, path, text) in REQUESTS {
         let [mut own, other] =
-            [&mut ours, &mut theirs].map(|server| seen(&server.call(who, path, text)));
+            [&mut ours, &mut theirs].map(|server| normalise(&server.call(user, path, text)));
         if *path == "maintenance/alarm" && other.1.get("header").is_none() {
             own.1.as_object_mut().unwrap().remove("header");
         }
         if own != other {
             different.push(format!(
-                "{who} {path} {text}\n  ours   {own:?}\n  etcd's {other:?}"
+                "{user} {path} {text}\n  ours   {own:?}\n  etcd's {other:?}"
             ));
         }
     }
@@ -211,11 +211,11 @@ fn calls_as_json_are_answered_as_by_etcd() {
 }
 
 #[test]
-fn a_token_that_is_none_is_refused_with_a_status_on_every_call() {
+fn invalid_token_is_rejected_with_401_on_json_calls() {
     let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
-    guard(&address);
-    let mut server = Server::new(address.clone());
+    set_up_auth(&address);
+    let mut server = GatewayClient::new(address.clone());
     let expected = json!({
         "error": "etcdserver: invalid auth token",
         "message": "etcdserver: invalid auth token",
@@ -227,13 +227,13 @@ fn a_token_that_is_none_is_refused_with_a_status_on_every_call() {
         ("kv/txn", "{'success':[{'request_range':{'key':'foo'}}]}"),
         ("cluster/member/add", "{'peerURLs':['http://127.0.0.1:1']}"),
     ] {
-        let refused = seen(&server.call("nobody", path, text));
+        let refused = normalise(&server.call("nobody", path, text));
         assert_eq!(refused, (401, expected.clone()), "{path}");
     }
     // Browsers and HTTP libraries put `Bearer` before the token.
     let token = server.token("alice");
     let header = format!("Authorization: Bearer {token}");
-    let found = ask(
+    let found = http_request(
         &address,
         "POST /v3beta/kv/range",
         &[&header],
@@ -244,19 +244,19 @@ fn a_token_that_is_none_is_refused_with_a_status_on_every_call() {
 
 /// The certificate might belong to a proxy between the browser and the member, so its CN must not identify the caller.
 #[test]
-fn a_certificate_with_a_name_is_no_identity() {
-    let certificate = format!("{TLS}/member.crt");
-    let cluster = Cluster::start_secured(1, &member_flags(Path::new(&certificate)));
-    guard_as(&with(&cluster, "nameless"));
+fn certificate_cn_does_not_authenticate_json_calls() {
+    let certificate = format!("{TLS_DIR}/member.crt");
+    let cluster = Cluster::start_tls(1, &tls_flags(Path::new(&certificate)));
+    set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));
     let url = format!("{}/v3/kv/range", cluster.members[0].client_url());
     for (name, expected) in [
         ("alice", "is no identity for requests over HTTP"),
         ("nameless", "etcdserver: user name is empty"),
     ] {
-        let authority = format!("{TLS}/ca.crt");
-        let [own, key] = ["crt", "key"].map(|kind| format!("{TLS}/{name}.{kind}"));
+        let authority = format!("{TLS_DIR}/ca.crt");
+        let [own, key] = ["crt", "key"].map(|kind| format!("{TLS_DIR}/{name}.{kind}"));
         let keys = ["--cacert", &authority, "--cert", &own, "--key", &key];
-        let answer = curl(&[&keys[..], &["-d", r#"{"key":"Zm9v"}"#, &url]].concat());
-        assert!(answer.contains(expected), "{name}: {answer}");
+        let response = curl(&[&keys[..], &["-d", r#"{"key":"Zm9v"}"#, &url]].concat());
+        assert!(response.contains(expected), "{name}: {response}");
     }
 }

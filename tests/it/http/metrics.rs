@@ -1,9 +1,9 @@
 //! Tests that `/metrics` is compatible with Prometheus and with dashboards and alerts made for etcd.
 
-use super::ask::ask;
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::{Cluster, eventually, free_port, scratch};
+use super::client::http_request;
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::harness::{Cluster, eventually, free_port, scratch_dir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
@@ -11,27 +11,27 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Type and label names of a metric family.
-type Shape = (String, BTreeSet<String>);
+type MetricSchema = (String, BTreeSet<String>);
 
 /// Response of one `/metrics` request, with the schema of each metric family.
-struct Metrics {
+struct MetricsScrape {
     text: String,
-    shapes: BTreeMap<String, Shape>,
+    schemas: BTreeMap<String, MetricSchema>,
 }
 
-impl Metrics {
-    fn of(address: &str) -> Metrics {
-        let answer = ask(address, "GET /metrics", &[], "");
-        assert_eq!(answer.status, 200, "{answer:?}");
-        let kind = answer.header("content-type").unwrap();
+impl MetricsScrape {
+    fn fetch(address: &str) -> MetricsScrape {
+        let response = http_request(address, "GET /metrics", &[], "");
+        assert_eq!(response.status, 200, "{response:?}");
+        let kind = response.header("content-type").unwrap();
         assert_eq!(kind, "text/plain; version=0.0.4; charset=utf-8");
-        let text = answer.body;
-        let mut shapes = BTreeMap::new();
+        let text = response.body;
+        let mut schemas = BTreeMap::new();
         let mut name = "";
         for line in text.lines() {
             if let Some(kind) = line.strip_prefix("# TYPE ") {
                 let (family, kind) = kind.split_once(' ').unwrap();
-                shapes.insert(family.to_owned(), (kind.to_owned(), BTreeSet::new()));
+                schemas.insert(family.to_owned(), (kind.to_owned(), BTreeSet::new()));
                 name = family;
             } else if let Some((_, labels)) = line.split_once('{') {
                 // This parser assumes that no label value contains a comma or a quotation mark.
@@ -39,18 +39,18 @@ impl Metrics {
                     let label = part.rsplit([',', '{']).next()?;
                     (!label.contains('"')).then(|| label.to_owned())
                 });
-                shapes.get_mut(name).unwrap().1.extend(labels);
+                schemas.get_mut(name).unwrap().1.extend(labels);
             }
         }
-        Metrics { text, shapes }
+        MetricsScrape { text, schemas }
     }
 
     /// Returns the sum of all samples of the metric `name` whose line contains each of `labels`.
     fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let lines = self.text.lines().filter(|line| {
             let rest = line.strip_prefix(name);
-            let is_meant = rest.is_some_and(|rest| rest.starts_with(['{', ' ']));
-            is_meant && labels.iter().all(|label| line.contains(label))
+            let name_matches = rest.is_some_and(|rest| rest.starts_with(['{', ' ']));
+            name_matches && labels.iter().all(|label| line.contains(label))
         });
         let values = lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
         let values: Vec<f64> = values.collect();
@@ -65,7 +65,7 @@ impl Metrics {
 
 /// Parses the table in `docs/metrics.md` whose header starts with `head`. Returns the code spans of the first and
 /// second cell of each row.
-fn rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
+fn documented_rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
     let document = fs::read_to_string(document).unwrap();
     let lines = document.lines().skip_while(|line| !line.starts_with(head));
@@ -83,14 +83,14 @@ fn rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
 }
 
 #[test]
-fn the_document_lists_what_is_served() {
+fn documented_metrics_match_served_metrics() {
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
-    ask(&address, "GET /readyz", &[], "");
-    let metrics = Metrics::of(&address);
-    let served = metrics.shapes.iter();
+    http_request(&address, "GET /readyz", &[], "");
+    let metrics = MetricsScrape::fetch(&address);
+    let served = metrics.schemas.iter();
     let served = served.map(|(name, (_, labels))| (name.clone(), labels.clone()));
-    let listed = rows("| name | labels |").into_iter();
+    let listed = documented_rows("| name | labels |").into_iter();
     let listed = listed.flat_map(|(names, labels)| {
         let labels: BTreeSet<String> = labels.into_iter().collect();
         names.into_iter().map(move |name| (name, labels.clone()))
@@ -100,59 +100,65 @@ fn the_document_lists_what_is_served() {
 }
 
 /// Whether `name` matches `pattern`, in which `*` is a wildcard.
-fn fits(name: &str, pattern: &str) -> bool {
+fn matches_pattern(name: &str, pattern: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return name == pattern;
     };
     let Some(name) = name.strip_prefix(first) else {
         return false;
     };
-    (0..=name.len()).any(|at| fits(&name[at..], rest))
+    (0..=name.len()).any(|at| matches_pattern(&name[at..], rest))
 }
 
 #[test]
-fn what_etcd_serves_is_served_alike_or_explained() {
-    if Version::installed().is_none() {
+fn every_etcd_metric_is_served_or_documented_as_missing() {
+    if EtcdVersion::installed().is_none() {
         return;
     }
-    let etcd = Etcd::start_in(scratch(), 2, &["--metrics=extensive".to_owned()]);
+    let etcd = EtcdCluster::start_in(scratch_dir(), 2, &["--metrics=extensive".to_owned()]);
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
-    let own = Metrics::of(&cluster.members[0].address());
+    let own = MetricsScrape::fetch(&cluster.members[0].address());
     // etcd exports the peer round-trip metric only after a while.
     let theirs = eventually("etcd's peer", || {
-        let metrics = Metrics::of(&etcd.address());
+        let metrics = MetricsScrape::fetch(&etcd.address());
         let name = "etcd_network_peer_round_trip_time_seconds";
-        metrics.shapes.contains_key(name).then_some(metrics)
+        metrics.schemas.contains_key(name).then_some(metrics)
     });
-    let explained: Vec<String> = rows("| etcd's name |")
+    let explained: Vec<String> = documented_rows("| etcd's name |")
         .into_iter()
         .flat_map(|(names, _)| names)
         .collect();
-    for (name, shape) in theirs.shapes {
-        match own.shapes.get(&name) {
+    for (name, shape) in theirs.schemas {
+        match own.schemas.get(&name) {
             Some(own) => assert_eq!(*own, shape, "{name}"),
-            None => assert!(explained.iter().any(|known| fits(&name, known)), "{name}"),
+            None => assert!(
+                explained.iter().any(|known| matches_pattern(&name, known)),
+                "{name}"
+            ),
         }
     }
     for pattern in &explained {
-        let served = own.shapes.keys().find(|name| fits(name, pattern));
+        let served = own
+            .schemas
+            .keys()
+            .find(|name| matches_pattern(name, pattern));
         assert_eq!(served, None, "{pattern} is said not to be there");
     }
 }
 
 #[test]
-fn values_follow_what_happens_and_name_nobody() {
+fn metrics_track_requests_and_expose_no_users_keys_or_passwords() {
     let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
-    let before = Metrics::of(&address);
-    let (root, alice) = guard(&address);
-    root.run("put foo bar").says("OK\n");
-    root.run("put fox bar").says("OK\n");
-    root.run("del foo").says("1\n");
+    let before = MetricsScrape::fetch(&address);
+    let (root, alice) = set_up_auth(&address);
+    root.run("put foo bar").assert_stdout("OK\n");
+    root.run("put fox bar").assert_stdout("OK\n");
+    root.run("del foo").assert_stdout("1\n");
     assert_eq!(alice.run("put foo secret").code, 1);
     assert_eq!(alice.run("get foo").code, 0);
-    let after = Metrics::of(&address);
-    let gained = |name, labels: &[&str]| after.sum(name, labels) - before.sum(name, labels);
+    let after = MetricsScrape::fetch(&address);
+    let increase = |name, labels: &[&str]| after.sum(name, labels) - before.sum(name, labels);
     for (name, labels, expected) in [
         ("etcd_mvcc_put_total", &[][..], 2.0),
         ("etcd_mvcc_delete_total", &[], 1.0),
@@ -174,7 +180,7 @@ fn values_follow_what_happens_and_name_nobody() {
             5.0,
         ),
     ] {
-        assert_eq!(gained(name, labels), expected, "{name} {labels:?}");
+        assert_eq!(increase(name, labels), expected, "{name} {labels:?}");
     }
     for name in [
         "etcd_disk_wal_fsync_duration_seconds_count",
@@ -185,7 +191,7 @@ fn values_follow_what_happens_and_name_nobody() {
         "etcd_server_proposals_applied_total",
         "etcd_server_proposals_committed_total",
     ] {
-        assert!(gained(name, &[]) > 0.0, "{name}");
+        assert!(increase(name, &[]) > 0.0, "{name}");
     }
     assert!(after.sum("process_resident_memory_bytes", &[]) > 1e6);
     assert!(after.sum("process_start_time_seconds", &[]) > 1.7e9);
@@ -193,24 +199,24 @@ fn values_follow_what_happens_and_name_nobody() {
         assert!(!after.text.contains(word), "{word}");
     }
     // The latency histogram has a small cost, so it is exported only with `--metrics=extensive`.
-    assert!(!after.shapes.contains_key("grpc_server_handling_seconds"));
+    assert!(!after.schemas.contains_key("grpc_server_handling_seconds"));
 }
 
 #[test]
-fn watches_and_leases_are_counted() {
+fn watch_and_lease_metrics_are_counted() {
     let cluster = Cluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let etcdctl = Etcdctl::anonymous(&address);
-    let watch = etcdctl.watch("watch foo");
-    let watches = || Metrics::of(&address).sum("etcd_debugging_mvcc_watcher_total", &[]);
+    let watch = etcdctl.run_in_background("watch foo");
+    let watches = || MetricsScrape::fetch(&address).sum("etcd_debugging_mvcc_watcher_total", &[]);
     eventually("the watch", || (watches() == 1.0).then_some(()));
-    etcdctl.run("put foo bar").says("OK\n");
+    etcdctl.run("put foo bar").assert_stdout("OK\n");
     let granted = etcdctl.run("lease grant 60");
     let lease = granted.stdout.split(' ').nth(1).unwrap();
     etcdctl.run(&format!("lease keep-alive --once {lease}"));
     etcdctl.run(&format!("lease revoke {lease}"));
     let metrics = eventually("the event", || {
-        let metrics = Metrics::of(&address);
+        let metrics = MetricsScrape::fetch(&address);
         (metrics.sum("etcd_debugging_mvcc_events_total", &[]) == 1.0).then_some(metrics)
     });
     for (name, expected) in [
@@ -233,13 +239,14 @@ fn watches_and_leases_are_counted() {
 }
 
 #[test]
-fn a_member_that_dies_shows_at_the_others() {
+fn leader_failure_shows_in_peer_metrics() {
     let mut cluster = Cluster::start(3, &[]);
-    let leads = |address: &str| Metrics::of(address).sum("etcd_server_is_leader", &[]) == 1.0;
+    let is_leader =
+        |address: &str| MetricsScrape::fetch(address).sum("etcd_server_is_leader", &[]) == 1.0;
     let mut leader = cluster.members.iter().map(|member| member.address());
-    let leader = leader.position(|address| leads(&address)).unwrap();
+    let leader = leader.position(|address| is_leader(&address)).unwrap();
     let heartbeats = eventually("heartbeats", || {
-        let metrics = Metrics::of(&cluster.members[leader].address());
+        let metrics = MetricsScrape::fetch(&cluster.members[leader].address());
         let name = "etcd_network_peer_round_trip_time_seconds_count";
         (metrics.sum(name, &[]) > 2.0).then_some(metrics)
     });
@@ -251,9 +258,11 @@ fn a_member_that_dies_shows_at_the_others() {
     let others = cluster.members.iter().enumerate();
     let others = others.filter(|(at, _)| *at != leader);
     let others: Vec<String> = others.map(|(_, member)| member.address()).collect();
-    let successor = eventually("a successor", || others.iter().find(|other| leads(other)));
+    let successor = eventually("a successor", || {
+        others.iter().find(|other| is_leader(other))
+    });
     let metrics = eventually("lost messages", || {
-        let metrics = Metrics::of(successor);
+        let metrics = MetricsScrape::fetch(successor);
         let lost = metrics.sum("etcd_network_peer_sent_failures_total", &[]);
         (lost > 0.0).then_some(metrics)
     });
@@ -262,7 +271,7 @@ fn a_member_that_dies_shows_at_the_others() {
 }
 
 #[test]
-fn metrics_are_where_they_are_looked_for() {
+fn metrics_are_served_on_metrics_and_http_ports() {
     let (metrics, http) = (free_port(), free_port());
     let flags = [
         format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
@@ -270,21 +279,21 @@ fn metrics_are_where_they_are_looked_for() {
     ];
     let cluster = Cluster::start(1, &flags.each_ref().map(String::as_str));
     for port in [metrics, http] {
-        let metrics = Metrics::of(&format!("127.0.0.1:{port}"));
+        let metrics = MetricsScrape::fetch(&format!("127.0.0.1:{port}"));
         assert_eq!(metrics.sum("etcd_server_has_leader", &[]), 1.0);
     }
     drop(cluster);
 }
 
 #[test]
-fn promtool_finds_nothing_wrong_that_etcd_does_not_have() {
+fn promtool_reports_no_warnings_beyond_those_for_etcd() {
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
-    ask(&address, "GET /readyz", &[], "");
-    let own = complaints(&Metrics::of(&address)).expect("promtool can read it");
-    if Version::installed().is_some() {
-        let etcd = Etcd::start_in(scratch(), 2, &[]);
-        let theirs = complaints(&Metrics::of(&etcd.address())).unwrap();
+    http_request(&address, "GET /readyz", &[], "");
+    let own = promtool_warnings(&MetricsScrape::fetch(&address)).expect("promtool can read it");
+    if EtcdVersion::installed().is_some() {
+        let etcd = EtcdCluster::start_in(scratch_dir(), 2, &[]);
+        let theirs = promtool_warnings(&MetricsScrape::fetch(&etcd.address())).unwrap();
         let new: Vec<&String> = own.difference(&theirs).collect();
         assert!(new.is_empty(), "{new:#?}");
     }
@@ -292,7 +301,7 @@ fn promtool_finds_nothing_wrong_that_etcd_does_not_have() {
 
 /// Returns the warnings of Debian's `promtool` (package `prometheus`) about the metrics, or `None` if it cannot parse
 /// them.
-fn complaints(metrics: &Metrics) -> Option<BTreeSet<String>> {
+fn promtool_warnings(metrics: &MetricsScrape) -> Option<BTreeSet<String>> {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
@@ -304,8 +313,8 @@ fn complaints(metrics: &Metrics) -> Option<BTreeSet<String>> {
     input.write_all(metrics.text.as_bytes()).unwrap();
     drop(input);
     let output = promtool.wait_with_output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
     // Exit code 3 means that the input was parsed but has lint warnings.
-    let is_read = matches!(output.status.code(), Some(0 | 3));
-    is_read.then(|| said.lines().map(ToOwned::to_owned).collect())
+    let parsed = matches!(output.status.code(), Some(0 | 3));
+    parsed.then(|| stderr.lines().map(ToOwned::to_owned).collect())
 }

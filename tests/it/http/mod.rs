@@ -1,11 +1,11 @@
 //! Tests of the HTTP endpoints that clients use without gRPC.
 
-pub(crate) mod ask;
+pub(crate) mod client;
 mod gateway;
 mod health;
 mod hostile;
 mod metrics;
-mod sockets;
 mod streams;
+mod websockets;
 
-pub(crate) use ask::ask;
+pub(crate) use client::http_request;

@@ -1,14 +1,14 @@
 //! Tests of streaming calls on the JSON gateway, which sends each response as one line as soon as it is ready.
 
-use super::ask::ask;
-use crate::harness::{Cluster, PATIENCE};
+use super::client::http_request;
+use crate::harness::{Cluster, WAIT_TIMEOUT};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
 /// Sends a request and leaves the connection open.
 fn open(address: &str, path: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let length = body.len();
     write!(
         stream,
@@ -19,7 +19,7 @@ fn open(address: &str, path: &str, body: &str) -> BufReader<TcpStream> {
 }
 
 /// Returns the next line that contains a JSON response, skipping headers and chunk sizes.
-fn line(stream: &mut BufReader<TcpStream>) -> String {
+fn next_json_line(stream: &mut BufReader<TcpStream>) -> String {
     loop {
         let mut line = String::new();
         assert!(stream.read_line(&mut line).unwrap() > 0, "the stream ended");
@@ -30,7 +30,7 @@ fn line(stream: &mut BufReader<TcpStream>) -> String {
 }
 
 #[test]
-fn a_watch_tells_what_happens_when_it_happens() {
+fn json_watch_streams_each_event_as_it_happens() {
     let cluster = Cluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let mut watch = open(
@@ -38,33 +38,36 @@ fn a_watch_tells_what_happens_when_it_happens() {
         "/v3/watch",
         r#"{"create_request":{"key":"Zm9v"}}"#,
     );
-    let created = line(&mut watch);
+    let created = next_json_line(&mut watch);
     assert!(created.contains(r#""created":true"#), "{created}");
     for value in ["MQ==", "Mg=="] {
         let put = format!(r#"{{"key":"Zm9v","value":"{value}"}}"#);
-        assert_eq!(ask(&address, "POST /v3/kv/put", &[], &put).status, 200);
-        let event = line(&mut watch);
+        assert_eq!(
+            http_request(&address, "POST /v3/kv/put", &[], &put).status,
+            200
+        );
+        let event = next_json_line(&mut watch);
         assert!(event.starts_with(r#"{"result":{"#), "{event}");
         assert!(event.contains(&format!(r#""value":"{value}""#)), "{event}");
     }
 }
 
 #[test]
-fn requests_of_a_stream_stand_one_after_the_other() {
+fn concatenated_json_requests_are_answered_in_order() {
     let cluster = Cluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     for id in [1, 2] {
         let grant = format!(r#"{{"ID":{id},"TTL":600}}"#);
         assert_eq!(
-            ask(&address, "POST /v3/lease/grant", &[], &grant).status,
+            http_request(&address, "POST /v3/lease/grant", &[], &grant).status,
             200
         );
     }
     let renewals = r#"{"ID":1}{"ID":"2"}{"ID":{}}"#;
-    let answer = ask(&address, "POST /v3/lease/keepalive", &[], renewals);
-    let lines: Vec<&str> = answer.body.lines().collect();
-    assert_eq!((answer.status, lines.len()), (200, 3), "{answer:?}");
-    assert!(lines[0].contains(r#""ID":"1","TTL":"600""#), "{answer:?}");
-    assert!(lines[1].contains(r#""ID":"2","TTL":"600""#), "{answer:?}");
-    assert!(lines[2].starts_with(r#"{"error":{"#), "{answer:?}");
+    let response = http_request(&address, "POST /v3/lease/keepalive", &[], renewals);
+    let lines: Vec<&str> = response.body.lines().collect();
+    assert_eq!((response.status, lines.len()), (200, 3), "{response:?}");
+    assert!(lines[0].contains(r#""ID":"1","TTL":"600""#), "{response:?}");
+    assert!(lines[1].contains(r#""ID":"2","TTL":"600""#), "{response:?}");
+    assert!(lines[2].starts_with(r#"{"error":{"#), "{response:?}");
 }

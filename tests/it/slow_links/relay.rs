@@ -15,15 +15,15 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Latency and bandwidth of the emulated network link to a member.
 #[derive(Clone, Copy)]
-pub(crate) struct Link {
+pub(crate) struct LinkConfig {
     pub(crate) round_trip: Duration,
     /// Bandwidth in each direction, shared by all connections.
     pub(crate) bits_per_second: Option<u32>,
 }
 
-impl Link {
-    pub(crate) fn with_round_trip_ms(ms: u64) -> Link {
-        Link {
+impl LinkConfig {
+    pub(crate) fn with_round_trip_ms(ms: u64) -> LinkConfig {
+        LinkConfig {
             round_trip: Duration::from_millis(ms),
             bits_per_second: None,
         }
@@ -37,7 +37,7 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    pub(crate) fn start(target_port: u16, link: Link) -> Relay {
+    pub(crate) fn start(target_port: u16, link: LinkConfig) -> Relay {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let stopped = Arc::new(AtomicBool::new(false));
@@ -74,7 +74,7 @@ impl Drop for Relay {
 }
 
 /// Copies one direction of a connection until either end closes it.
-fn forward(mut from: TcpStream, mut to: TcpStream, link: Link, busy_until: &Mutex<Instant>) {
+fn forward(mut from: TcpStream, mut to: TcpStream, link: LinkConfig, busy_until: &Mutex<Instant>) {
     let _ = to.set_nodelay(true);
     let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
     spawn(move || {

@@ -1,9 +1,9 @@
 //! Test cluster whose members reach each other through relays, while clients connect directly. It can run Gatehouse or
 //! etcd, because both accept the same flags.
 
-use super::relay::{Link, Relay};
+use super::relay::{LinkConfig, Relay};
 use crate::client::Client;
-use crate::harness::{PATIENCE, free_port};
+use crate::harness::{WAIT_TIMEOUT, free_port};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use std::fs::{self, File};
@@ -15,18 +15,18 @@ const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testda
 
 /// Startup options of a `RelayedCluster`.
 #[derive(Clone, Copy)]
-pub(crate) struct Setup {
+pub(crate) struct RelayedClusterConfig {
     pub(crate) members: usize,
-    pub(crate) link: Link,
+    pub(crate) link: LinkConfig,
     /// Election timeout in milliseconds. The heartbeat interval is a tenth of it.
     pub(crate) election_ms: u64,
     pub(crate) peer_tls: bool,
 }
 
-impl Setup {
+impl RelayedClusterConfig {
     /// Returns options for three members with the default timeouts and without TLS.
-    pub(crate) fn over(link: Link) -> Setup {
-        Setup {
+    pub(crate) fn with_link(link: LinkConfig) -> RelayedClusterConfig {
+        RelayedClusterConfig {
             members: 3,
             link,
             election_ms: 1_000,
@@ -46,7 +46,7 @@ pub(crate) struct RelayedCluster {
 
 impl RelayedCluster {
     /// Starts the members with `program`, without waiting for them to become ready.
-    pub(crate) fn start(program: fn() -> Command, setup: Setup) -> RelayedCluster {
+    pub(crate) fn start(program: fn() -> Command, setup: RelayedClusterConfig) -> RelayedCluster {
         let directory = TempDir::new().unwrap();
         let scheme = if setup.peer_tls { "https" } else { "http" };
         let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
@@ -92,7 +92,7 @@ impl RelayedCluster {
     }
 
     pub(crate) fn client(&self, member: usize) -> Client {
-        Client::over(self.channel(member))
+        Client::from_channel(self.channel(member))
     }
 
     /// Opens a channel without keepalive pings, because etcd disconnects a client that keeps pinging during a long
@@ -106,10 +106,10 @@ impl RelayedCluster {
     }
 
     /// Waits until every member serves a linearizable read, and returns the leader's index. Returns `None` after
-    /// [`PATIENCE`].
-    pub(crate) async fn formed(&self) -> Option<usize> {
+    /// [`WAIT_TIMEOUT`].
+    pub(crate) async fn wait_for_leader(&self) -> Option<usize> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < WAIT_TIMEOUT {
             if let Some(leader) = self.leader_if_all_serve().await {
                 return Some(leader);
             }

@@ -1,26 +1,26 @@
 //! Checks that each top-level module uses only the modules that its layer allows.
 
-use super::{Source, assert_none, sources};
+use super::{SourceFile, assert_none, sources};
 use std::fs;
 use std::path::Path;
 
 /// Layering table with rows of `(module, sibling modules that it may use)`. A row may list only modules from earlier
 /// rows. A module without a row may not be used by any listed module.
-type Layers = [(&'static str, &'static [&'static str])];
+type LayerTable = [(&'static str, &'static [&'static str])];
 
-const JUDGE: &Layers = &[
+const JUDGE: &LayerTable = &[
     ("text", &[]),
-    ("numbered", &[]),
+    ("dense_map", &[]),
     ("random", &[]),
     ("input_file", &[]),
     ("verdict", &[]),
     ("linearizability", &["random", "text", "verdict"]),
     ("objects", &["linearizability", "text"]),
     ("record", &["text", "verdict"]),
-    ("sequence", &["record", "numbered", "text"]),
+    ("validation", &["record", "dense_map", "text"]),
     (
         "history_file",
-        &["record", "input_file", "sequence", "text"],
+        &["record", "input_file", "validation", "text"],
     ),
     ("words", &["record"]),
     (
@@ -35,8 +35,8 @@ const JUDGE: &Layers = &[
     ),
     ("clocks", &["record"]),
     ("model", &["record", "text"]),
-    ("noncommittal", &["record", "model"]),
-    ("sameness", &["record"]),
+    ("inconclusive_errors", &["record", "model"]),
+    ("reply_comparison", &["record"]),
     (
         "v2",
         &["record", "linearizability", "text", "verdict", "words"],
@@ -47,10 +47,10 @@ const JUDGE: &Layers = &[
             "clocks",
             "record",
             "model",
-            "noncommittal",
-            "numbered",
-            "sameness",
-            "sequence",
+            "inconclusive_errors",
+            "dense_map",
+            "reply_comparison",
+            "validation",
             "text",
             "verdict",
             "words",
@@ -63,9 +63,9 @@ const JUDGE: &Layers = &[
             "history_file",
             "linearizability",
             "model",
-            "noncommittal",
+            "inconclusive_errors",
             "random",
-            "sameness",
+            "reply_comparison",
             "text",
             "verdict",
             "words",
@@ -79,12 +79,12 @@ const JUDGE: &Layers = &[
 ];
 
 /// Layers of the server. A module may use the modules to its right in the diagram in ARCHITECTURE.md.
-const SERVER: &Layers = &[
+const SERVER: &LayerTable = &[
     ("planted", &[]),
     ("bolt", &[]),
     ("pb", &[]),
     ("window", &["planted"]),
-    ("mail", &[]),
+    ("message_hooks", &[]),
     ("state", &["planted"]),
     ("config", &["state"]),
     ("observer", &["state"]),
@@ -98,8 +98,17 @@ const SERVER: &Layers = &[
     (
         "node",
         &[
-            "config", "mail", "metrics", "observer", "pb", "planted", "platform", "state",
-            "storage", "window", "wire",
+            "config",
+            "message_hooks",
+            "metrics",
+            "observer",
+            "pb",
+            "planted",
+            "platform",
+            "state",
+            "storage",
+            "window",
+            "wire",
         ],
     ),
     (
@@ -135,19 +144,19 @@ const SERVER: &Layers = &[
 ];
 
 /// Layers of `sim/clients`, which the simulator and `gatehouse-live` share.
-const CLIENTS: &Layers = &[
-    ("chance", &[]),
+const CLIENTS: &LayerTable = &[
+    ("rng", &[]),
     ("plan", &[]),
     ("token", &[]),
     ("labels", &["plan", "token"]),
-    ("site", &["chance", "labels", "plan"]),
-    ("calls", &["plan", "site", "token"]),
-    ("client", &["calls", "chance", "plan", "site", "token"]),
-    ("fuzz", &["chance", "plan"]),
+    ("environment", &["rng", "labels", "plan"]),
+    ("calls", &["plan", "environment", "token"]),
+    ("client", &["calls", "rng", "plan", "environment", "token"]),
+    ("fuzz", &["rng", "plan"]),
 ];
 
 /// Layers of the simulator. `cli` belongs to the binary, and uses the other modules through the crate `gatehouse_sim`.
-const SIMULATOR: &Layers = &[
+const SIMULATOR: &LayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
     ("report", &[]),
@@ -155,19 +164,19 @@ const SIMULATOR: &Layers = &[
 ];
 
 /// Whether `path`, relative to the crate's source folder, belongs to `module`.
-fn is_of(module: &str, path: &str) -> bool {
+fn is_in_module(module: &str, path: &str) -> bool {
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }
 
-fn assert_layers(folder: &str, layers: &Layers) {
+fn assert_layers(folder: &str, layers: &LayerTable) {
     let sources = sources(&[folder]);
-    for (at, (module, may)) in layers.iter().enumerate() {
+    for (at, (module, allowed)) in layers.iter().enumerate() {
         let above = |name: &&str| layers[..at].iter().any(|(known, _)| known == name);
         assert!(
-            may.iter().all(above),
+            allowed.iter().all(above),
             "{folder}: {module} may name what stands behind it"
         );
-        let own = |source: &&Source| is_of(module, &source.path[folder.len() + 1..]);
+        let own = |source: &&SourceFile| is_in_module(module, &source.path[folder.len() + 1..]);
         assert!(
             sources.iter().any(|source| own(&source)),
             "{folder} has no module {module}"
@@ -190,7 +199,7 @@ fn assert_layers(folder: &str, layers: &Layers) {
                         .next();
                     // Any module may re-export a deprecated item under its old path.
                     let is_allowed =
-                        |name| [*module, "deprecated"].contains(&name) || may.contains(&name);
+                        |name| [*module, "deprecated"].contains(&name) || allowed.contains(&name);
                     if name.is_some_and(|name| !is_allowed(name)) {
                         found.push(format!("{}:{}: {}", source.path, number + 1, line.trim()));
                     }
@@ -202,49 +211,56 @@ fn assert_layers(folder: &str, layers: &Layers) {
 }
 
 #[test]
-fn the_judge_has_no_circle_of_modules() {
+fn checker_modules_respect_layering() {
     assert_layers("sim/judge/src", JUDGE);
 }
 
 #[test]
-fn the_clients_have_no_circle_of_modules() {
+fn client_modules_respect_layering() {
     assert_layers("sim/clients/src", CLIENTS);
 }
 
 #[test]
-fn the_server_has_no_circle_of_rooms() {
+fn server_modules_respect_layering() {
     assert_layers("src", SERVER);
 }
 
 /// Readers will not find a module that ARCHITECTURE.md omits.
 #[test]
-fn the_map_names_every_room() {
-    let map = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
-    let map = map.expect("there is a map");
-    let missing = SERVER.iter().map(|(room, _)| ("src", room));
+fn architecture_document_lists_every_module() {
+    let document =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
+    let document = document.expect("there is a map");
+    let missing = SERVER.iter().map(|(module, _)| ("src", module));
     let missing = missing
-        .chain(CLIENTS.iter().map(|(room, _)| ("sim/clients/src", room)))
-        .chain(SIMULATOR.iter().map(|(room, _)| ("sim/src", room)))
-        .filter(|(_, room)| {
-            let (folder, file) = (format!("{room}/"), format!("{room}.rs`"));
-            !map.contains(&folder) && !map.contains(&file)
+        .chain(
+            CLIENTS
+                .iter()
+                .map(|(module, _)| ("sim/clients/src", module)),
+        )
+        .chain(SIMULATOR.iter().map(|(module, _)| ("sim/src", module)))
+        .filter(|(_, module)| {
+            let (folder, file) = (format!("{module}/"), format!("{module}.rs`"));
+            !document.contains(&folder) && !document.contains(&file)
         })
-        .map(|(folder, room)| format!("{folder}/{room}"))
+        .map(|(folder, module)| format!("{folder}/{module}"))
         .collect();
     assert_none("ARCHITECTURE.md does not name a room", missing);
 }
 
 #[test]
-fn the_simulator_has_no_circle_of_rooms() {
+fn simulator_modules_respect_layering() {
     assert_layers("sim/src", SIMULATOR);
-    let homeless = sources(&["sim/src"])
+    let unassigned = sources(&["sim/src"])
         .into_iter()
         .map(|source| source.path)
         .filter(|path| {
             let path = &path["sim/src/".len()..];
-            let has_room = SIMULATOR.iter().any(|(room, _)| is_of(room, path));
-            !has_room && !["lib.rs", "main.rs"].contains(&path)
+            let has_module = SIMULATOR
+                .iter()
+                .any(|(module, _)| is_in_module(module, path));
+            !has_module && !["lib.rs", "main.rs"].contains(&path)
         })
         .collect();
-    assert_none("a file of the simulator stands in no room", homeless);
+    assert_none("a file of the simulator stands in no room", unassigned);
 }

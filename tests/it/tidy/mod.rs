@@ -1,21 +1,21 @@
 //! Checks the source code against the rules in ARCHITECTURE.md that a text search can verify. Each violation is
 //! reported with its file and, where it applies, its line.
 
-mod circles;
+mod cycles;
 mod layers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Maximum number of lines in a file, unless its header explains the length (see `opens_with_its_reason`).
+/// Maximum number of lines in a file, unless its header explains the length (see `header_explains_length`).
 const LINES_MAX: usize = 600;
 
-struct Source {
+struct SourceFile {
     path: String,
     text: String,
 }
 
-fn sources(folders: &[&str]) -> Vec<Source> {
+fn sources(folders: &[&str]) -> Vec<SourceFile> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
     let mut queue: Vec<PathBuf> = folders.iter().map(|folder| root.join(folder)).collect();
@@ -26,7 +26,7 @@ fn sources(folders: &[&str]) -> Vec<Source> {
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = fs::read_to_string(&path).expect("a source can be read");
             let path = path.strip_prefix(root).expect("it lies below the root");
-            found.push(Source {
+            found.push(SourceFile {
                 path: path.display().to_string(),
                 text,
             });
@@ -65,7 +65,7 @@ fn assert_none(rule: &str, offenders: Vec<String>) {
 }
 
 #[test]
-fn state_is_pure() {
+fn state_machine_uses_no_io_clock_or_concurrency() {
     let words = [
         "tokio",
         "tonic",
@@ -94,7 +94,7 @@ fn state_is_pure() {
 }
 
 #[test]
-fn judge_shares_nothing_with_the_server() {
+fn checker_does_not_depend_on_server_or_simulator() {
     let words = [
         "gatehouse::",
         "gatehouse_sim",
@@ -123,7 +123,7 @@ fn judge_shares_nothing_with_the_server() {
 
 /// `docs/behaviours.md` names the tests for each rule, and promises that a test checks their existence.
 #[test]
-fn every_promised_behaviour_has_its_test() {
+fn every_test_named_in_behaviours_document_exists() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
     let document = fs::read_to_string(document).expect("there is a list of behaviours");
     let sources = sources(&["src", "tests"]);
@@ -146,7 +146,7 @@ fn every_promised_behaviour_has_its_test() {
 }
 
 #[test]
-fn one_file_names_status_codes() {
+fn grpc_status_codes_are_assigned_in_one_file() {
     let except = [
         "src/api/grpc/status.rs",
         // The mirror is a gRPC client, so it reads status codes.
@@ -165,7 +165,7 @@ fn one_file_names_status_codes() {
 }
 
 #[test]
-fn protobuf_stops_at_the_edges() {
+fn protobuf_types_are_used_only_in_boundary_modules() {
     let except = [
         "src/api",
         "src/wire",
@@ -183,7 +183,7 @@ fn protobuf_stops_at_the_edges() {
 }
 
 #[test]
-fn time_and_chance_come_from_the_platform() {
+fn time_and_randomness_come_only_from_platform() {
     let words = [
         "SystemTime",
         "std::time::Instant",
@@ -222,7 +222,7 @@ fn every_select_is_biased() {
 }
 
 #[test]
-fn order_never_depends_on_a_hasher() {
+fn hash_maps_and_hash_sets_are_not_used() {
     let words = ["HashMap", "HashSet", "ahash", "RandomState"];
     assert_none(
         "BTreeMap and BTreeSet only",
@@ -231,7 +231,7 @@ fn order_never_depends_on_a_hasher() {
 }
 
 #[test]
-fn nothing_is_left_unfinished() {
+fn code_has_no_stubs_ignored_tests_or_todo_markers() {
     let words = ["todo!(", "unimplemented!(", "#[ignore", "dbg!("];
     assert_none(
         "a stub is a defect",
@@ -241,11 +241,11 @@ fn nothing_is_left_unfinished() {
             &[],
         ),
     );
-    let marks = ["FIX".to_owned() + "ME", "XX".to_owned() + "X"];
+    let markers = ["FIX".to_owned() + "ME", "XX".to_owned() + "X"];
     let mut found = Vec::new();
     for source in sources(&["src", "sim", "live", "tests", "proto"]) {
         for (number, line) in source.text.lines().enumerate() {
-            if marks.iter().any(|mark| line.contains(mark.as_str())) {
+            if markers.iter().any(|marker| line.contains(marker.as_str())) {
                 found.push(format!("{}:{}", source.path, number + 1));
             }
         }
@@ -257,7 +257,7 @@ fn nothing_is_left_unfinished() {
 }
 
 #[test]
-fn every_file_says_what_it_is_for() {
+fn every_file_starts_with_module_documentation() {
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| !source.text.starts_with("//!"))
@@ -267,25 +267,25 @@ fn every_file_says_what_it_is_for() {
 }
 
 #[test]
-fn files_are_short() {
+fn long_files_explain_their_length_in_header() {
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| {
-            source.text.lines().count() > LINES_MAX && !opens_with_its_reason(&source.text)
+            source.text.lines().count() > LINES_MAX && !header_explains_length(&source.text)
         })
         .map(|source| format!("{}: {} lines", source.path, source.text.lines().count()))
         .collect();
     assert_none("a file of more than 600 lines opens by saying why", found);
 }
 
-fn opens_with_its_reason(text: &str) -> bool {
+fn header_explains_length(text: &str) -> bool {
     text.lines()
         .take_while(|line| line.starts_with("//!"))
         .any(|line| line.contains("long because"))
 }
 
 #[test]
-fn a_module_with_a_folder_stands_in_it() {
+fn modules_with_a_folder_use_mod_rs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
@@ -299,7 +299,7 @@ fn a_module_with_a_folder_stands_in_it() {
 }
 
 #[test]
-fn the_simulator_speaks_in_words() {
+fn simulator_output_does_not_use_debug_formatting() {
     // Debug output is hard to read and changes whenever a field does. It is allowed as a map key (`problem.rs`), as the
     // name of a gRPC code (`outcome.rs`), and in test diagnostics (`order/`).
     let except = [
@@ -324,7 +324,7 @@ fn the_simulator_speaks_in_words() {
 }
 
 #[test]
-fn passwords_have_no_display() {
+fn secret_types_do_not_implement_display() {
     // A secret type that implements `Display` would end up in a log sooner or later.
     let found = offenders(
         &["src"],
@@ -341,7 +341,7 @@ fn passwords_have_no_display() {
 
 /// Each exemption in the checker is valid only while the manual documents the behaviour that it allows.
 #[test]
-fn every_exemption_quotes_the_manual() {
+fn every_checker_exemption_quotes_the_manual() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

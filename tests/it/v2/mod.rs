@@ -2,10 +2,10 @@
 //! Gatehouse and Debian's `etcd`.
 
 mod auth;
-pub(crate) mod both;
-mod callers;
+mod bad_input;
 mod keys;
-mod members;
-mod odd;
+mod permissions;
+pub(crate) mod server_pair;
+mod stats;
 mod stores;
 mod watches;

@@ -2,46 +2,49 @@
 
 use crate::client::{Client, block_on};
 use crate::harness::Cluster;
-use crate::http::ask::ask;
-use crate::v2::both::FORM;
+use crate::http::client::http_request;
+use crate::v2::server_pair::FORM;
 
 fn get(cluster: &Cluster, key: &str) -> u16 {
-    let what = format!("GET /v2/keys/{key}");
-    ask(&cluster.members[0].address(), &what, &[], "").status
+    let request_line = format!("GET /v2/keys/{key}");
+    http_request(&cluster.members[0].address(), &request_line, &[], "").status
 }
 
 #[test]
-fn a_store_goes_on_with_and_without_the_v2_api() {
+fn v2_data_survives_restart_with_v2_api_disabled() {
     let mut cluster = Cluster::start(1, &[]);
     assert_eq!(get(&cluster, ""), 404);
     let mut starts = 1;
-    let mut with = |cluster: &mut Cluster, flag: &str| {
+    let mut restart_with = |cluster: &mut Cluster, flag: &str| {
         let member = &mut cluster.members[0];
         assert!(member.terminate().success());
         member.flags.retain(|flag| !flag.starts_with("--enable-v2"));
         member.flags.push(flag.to_owned());
         member.start();
         starts += 1;
-        member.serves(starts);
+        member.wait_until_ready(starts);
     };
-    with(&mut cluster, "--enable-v2");
+    restart_with(&mut cluster, "--enable-v2");
     assert_eq!(get(&cluster, ""), 200);
     let address = cluster.members[0].address();
-    assert_eq!(ask(&address, "PUT /v2/keys/a", &[], "").status, 201);
-    with(&mut cluster, "--enable-v2=false");
+    assert_eq!(
+        http_request(&address, "PUT /v2/keys/a", &[], "").status,
+        201
+    );
+    restart_with(&mut cluster, "--enable-v2=false");
     assert_eq!(get(&cluster, "a"), 404);
-    with(&mut cluster, "--enable-v2=true");
+    restart_with(&mut cluster, "--enable-v2=true");
     assert_eq!(get(&cluster, "a"), 200);
 }
 
 /// As in etcd, the quota applies only to the v3 store.
 #[test]
-fn the_quota_is_not_for_keys_of_the_v2_api() {
+fn quota_does_not_apply_to_v2_keys() {
     let cluster = Cluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);
     let address = cluster.members[0].address();
     let value = "x".repeat(90_000);
     for key in ["a", "b", "c"] {
-        let put = ask(
+        let put = http_request(
             &address,
             &format!("PUT /v2/keys/{key}"),
             &[FORM],
@@ -58,5 +61,8 @@ fn the_quota_is_not_for_keys_of_the_v2_api() {
         written
     });
     assert!((1..4).contains(&written), "{written}");
-    assert_eq!(ask(&address, "PUT /v2/keys/d", &[], "").status, 201);
+    assert_eq!(
+        http_request(&address, "PUT /v2/keys/d", &[], "").status,
+        201
+    );
 }

@@ -1,99 +1,100 @@
 //! Tests of v2 watches (`wait=true`).
 
-use super::both::Both;
+use super::server_pair::ServerPair;
 use crate::harness::eventually;
-use crate::http::ask::{Answer, ask};
+use crate::http::client::{HttpResponse, http_request};
 use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
 
 /// Starts a watch on both servers, sends the requests in `meanwhile`, and returns the event, which must be the same on
 /// both.
-fn waits(both: &Both, what: &str, meanwhile: &[(&str, &str)]) -> Value {
+fn watch_during(servers: &ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| both.says(&what, ""));
+        let waiting = scope.spawn(|| servers.send(&what, ""));
         // Give both servers time to register the watch.
         thread::sleep(Duration::from_millis(500));
         for (what, form) in meanwhile {
-            both.does(what, form);
+            servers.send_ok(what, form);
         }
-        let (status, answer) = waiting.join().unwrap();
-        assert_eq!(status, 200, "{answer}");
-        answer
+        let (status, response) = waiting.join().unwrap();
+        assert_eq!(status, 200, "{response}");
+        response
     })
 }
 
 #[test]
-fn a_watch_gets_the_next_change() {
-    let both = Both::start();
-    both.does("PUT /v2/keys/a", "value=old");
-    let answer = waits(
-        &both,
+fn watch_returns_next_change() {
+    let servers = ServerPair::start();
+    servers.send_ok("PUT /v2/keys/a", "value=old");
+    let response = watch_during(
+        &servers,
         "a?wait=true",
         &[("PUT /v2/keys/b", ""), ("PUT /v2/keys/a", "value=new")],
     );
     assert_eq!(
-        (&answer["node"]["value"], &answer["prevNode"]["value"]),
+        (&response["node"]["value"], &response["prevNode"]["value"]),
         (&json!("new"), &json!("old"))
     );
-    let answer = waits(
-        &both,
+    let response = watch_during(
+        &servers,
         "d?wait=true&recursive=true",
         &[
             ("PUT /v2/keys/d/_hidden", ""),
             ("PUT /v2/keys/d/e/f", "value=1"),
         ],
     );
-    assert_eq!(answer["node"]["key"], "/d/e/f");
+    assert_eq!(response["node"]["key"], "/d/e/f");
 }
 
 #[test]
-fn a_watch_from_an_index_leaves_out_what_came_before() {
-    let both = Both::start();
+fn watch_with_wait_index_skips_earlier_changes() {
+    let servers = ServerPair::start();
     for value in ["one", "two", "three"] {
-        both.does("PUT /v2/keys/a", &format!("value={value}"));
+        servers.send_ok("PUT /v2/keys/a", &format!("value={value}"));
     }
-    let (_, answer) = both.says("GET /v2/keys/a?wait=true&waitIndex=#2", "");
-    assert_eq!(answer["node"]["value"], "two");
-    let (_, answer) = both.says("GET /v2/keys/?wait=true&recursive=true&waitIndex=#3", "");
-    assert_eq!(answer["node"]["value"], "three");
+    let (_, response) = servers.send("GET /v2/keys/a?wait=true&waitIndex=#2", "");
+    assert_eq!(response["node"]["value"], "two");
+    let (_, response) = servers.send("GET /v2/keys/?wait=true&recursive=true&waitIndex=#3", "");
+    assert_eq!(response["node"]["value"], "three");
     // A quorum read ignores `wait=true`.
-    let (_, answer) = both.says("GET /v2/keys/a?wait=true&quorum=true", "");
-    assert_eq!(answer["action"], "get");
+    let (_, response) = servers.send("GET /v2/keys/a?wait=true&quorum=true", "");
+    assert_eq!(response["action"], "get");
 }
 
 #[test]
-fn whoever_watches_a_key_hears_of_the_end_of_what_stands_above() {
-    let both = Both::start();
-    both.does("PUT /v2/keys/d", "dir=true&ttl=2");
-    both.does("PUT /v2/keys/d/a", "value=1");
-    let answer = waits(&both, "d/a?wait=true", &[]);
+fn key_watch_fires_when_parent_directory_expires_or_is_deleted() {
+    let servers = ServerPair::start();
+    servers.send_ok("PUT /v2/keys/d", "dir=true&ttl=2");
+    servers.send_ok("PUT /v2/keys/d/a", "value=1");
+    let response = watch_during(&servers, "d/a?wait=true", &[]);
     assert_eq!(
-        (&answer["action"], &answer["node"]["key"]),
+        (&response["action"], &response["node"]["key"]),
         (&json!("expire"), &json!("/d"))
     );
-    both.does("PUT /v2/keys/d/a", "value=1");
-    let answer = waits(
-        &both,
+    servers.send_ok("PUT /v2/keys/d/a", "value=1");
+    let response = watch_during(
+        &servers,
         "d/a?wait=true",
         &[("DELETE /v2/keys/d?recursive=true", "")],
     );
     assert_eq!(
-        (&answer["action"], &answer["node"]["key"]),
+        (&response["action"], &response["node"]["key"]),
         (&json!("delete"), &json!("/d"))
     );
 }
 
 #[test]
-fn what_is_told_no_more_is_an_error() {
-    let both = Both::start();
-    let address = both.address();
+fn watch_from_cleared_history_returns_error_code_401() {
+    let servers = ServerPair::start();
+    let address = servers.address();
     for number in 0..1001 {
         let what = format!("PUT /v2/keys/a?value={number}");
-        assert!(ask(address, &what, &[], "").status < 300);
+        assert!(http_request(address, &what, &[], "").status < 300);
     }
-    let Answer { status, body, .. } = ask(address, "GET /v2/keys/a?wait=true&waitIndex=1", &[], "");
+    let HttpResponse { status, body, .. } =
+        http_request(address, "GET /v2/keys/a?wait=true&waitIndex=1", &[], "");
     assert_eq!(status, 400, "{body}");
     assert!(
         body.contains("the requested history has been cleared ["),
@@ -103,9 +104,9 @@ fn what_is_told_no_more_is_an_error() {
 }
 
 #[test]
-fn a_stream_has_a_line_for_each_change() {
-    let both = Both::start();
-    let address = both.address().to_owned();
+fn streaming_watch_sends_one_line_per_change() {
+    let servers = ServerPair::start();
+    let address = servers.address().to_owned();
     let what = "/v2/keys/d?wait=true&stream=true&recursive=true";
     let reading = thread::spawn(move || {
         let url = format!("http://{address}{what}");
@@ -115,11 +116,13 @@ fn a_stream_has_a_line_for_each_change() {
             .unwrap();
         String::from_utf8(curl.stdout).unwrap()
     });
-    let watchers = || ask(both.address(), "GET /v2/stats/store", &[], "").json()["watchers"].take();
+    let watchers = || {
+        http_request(servers.address(), "GET /v2/stats/store", &[], "").json()["watchers"].take()
+    };
     eventually("the watch", || (watchers() == 1).then_some(()));
     thread::sleep(Duration::from_millis(200));
     for value in ["one", "two", "three"] {
-        both.does(&format!("PUT /v2/keys/d/{value}"), "value=1");
+        servers.send_ok(&format!("PUT /v2/keys/d/{value}"), "value=1");
     }
     let lines = reading.join().unwrap();
     let keys = lines.lines().map(|line| {

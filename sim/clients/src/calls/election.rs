@@ -1,13 +1,13 @@
 //! Calls of the Election service.
 
-use super::request::unfit;
-use super::{Wire, answer};
+use super::request::unsupported_op;
+use super::{CallContext, reply};
 use gatehouse::pb::v3electionpb as pb;
 use gatehouse_judge::record::{Op, Pair, Reply, place_key};
 use gatehouse_judge::text::Text;
 use tonic::Status;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn election(&self, op: &Op) -> Result<Reply, Status> {
         let mut elections = self.elections.clone();
         let bytes = |text: &Text| text.as_bytes().to_vec().into();
@@ -24,11 +24,11 @@ impl Wire<'_> {
                     lease: *lease,
                     value: bytes(value),
                 };
-                let answer = self
-                    .finish(elections.campaign(self.request(message)))
+                let response = self
+                    .await_response(elections.campaign(self.request(message)))
                     .await?;
-                let leader = answer.leader.map(|leader| Pair {
-                    key: answer::text(&leader.key),
+                let leader = response.leader.map(|leader| Pair {
+                    key: reply::text(&leader.key),
                     value: value.clone(),
                     create_revision: leader.rev,
                     mod_revision: leader.rev,
@@ -36,7 +36,7 @@ impl Wire<'_> {
                 });
                 return Ok(Reply {
                     kvs: leader.into_iter().collect(),
-                    ..answer::header(answer.header.as_ref())
+                    ..reply::header(response.header.as_ref())
                 });
             }
             Op::Proclaim {
@@ -49,7 +49,7 @@ impl Wire<'_> {
                     leader: Some(leader(name, *lease, *elected)),
                     value: bytes(value),
                 };
-                self.finish(elections.proclaim(self.request(message)))
+                self.await_response(elections.proclaim(self.request(message)))
                     .await?
                     .header
             }
@@ -60,20 +60,22 @@ impl Wire<'_> {
             } => {
                 let leader = Some(leader(name, *lease, *elected));
                 let message = pb::ResignRequest { leader };
-                self.finish(elections.resign(self.request(message)))
+                self.await_response(elections.resign(self.request(message)))
                     .await?
                     .header
             }
             Op::Leader { name } => {
                 let message = pb::LeaderRequest { name: bytes(name) };
-                let answer = self.finish(elections.leader(self.request(message))).await?;
+                let response = self
+                    .await_response(elections.leader(self.request(message)))
+                    .await?;
                 return Ok(Reply {
-                    kvs: answer.kv.iter().map(answer::pair).collect(),
-                    ..answer::header(answer.header.as_ref())
+                    kvs: response.kv.iter().map(reply::pair).collect(),
+                    ..reply::header(response.header.as_ref())
                 });
             }
-            other => return Err(unfit(other)),
+            other => return Err(unsupported_op(other)),
         };
-        Ok(answer::header(header.as_ref()))
+        Ok(reply::header(header.as_ref()))
     }
 }

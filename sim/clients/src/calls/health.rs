@@ -1,6 +1,6 @@
 //! Health checks, over gRPC and HTTP.
 
-use super::Wire;
+use super::CallContext;
 use gatehouse_judge::record::{HealthProbe, Reply};
 use http::Request;
 use tonic::Status;
@@ -8,15 +8,15 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn health(&self, probe: HealthProbe) -> Result<Reply, Status> {
         let is_healthy = match probe {
             HealthProbe::Grpc => {
                 let mut client = HealthClient::new(self.http.clone());
-                let answer = self
-                    .finish(client.check(self.request(HealthCheckRequest::default())))
+                let response = self
+                    .await_response(client.check(self.request(HealthCheckRequest::default())))
                     .await?;
-                answer.status() == ServingStatus::Serving
+                response.status() == ServingStatus::Serving
             }
             HealthProbe::Health => self.succeeds("health?serializable=true").await?,
             HealthProbe::Readyz => self.succeeds("readyz").await?,

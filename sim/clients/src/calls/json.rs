@@ -1,7 +1,7 @@
 //! Calls through the JSON gateway. In its JSON, bytes are base64, 64-bit numbers are strings, and default values are left out.
 
-use super::request::unfit;
-use super::{Wire, answer};
+use super::request::unsupported_op;
+use super::{CallContext, reply};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatehouse_judge::record::{Op, Pair, Reply};
@@ -10,7 +10,7 @@ use http::{Request, header};
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn json(&self, op: &Op) -> Result<Reply, Status> {
         let (path, body) = path_and_body(op)?;
         let mut request =
@@ -88,7 +88,7 @@ fn path_and_body(op: &Op) -> Result<(&'static str, Value), Status> {
             "cluster/member/list",
             json!({ "linearizable": !serializable }),
         ),
-        other => return Err(unfit(other)),
+        other => return Err(unsupported_op(other)),
     })
 }
 
@@ -106,7 +106,7 @@ fn number(value: &Value) -> i64 {
 fn pair(kv: &Value) -> Pair {
     let text = |value: &Value| {
         let bytes = BASE64_STANDARD.decode(value.as_str().unwrap_or_default());
-        answer::text(&bytes.unwrap_or_default())
+        reply::text(&bytes.unwrap_or_default())
     };
     Pair {
         key: text(&kv["key"]),

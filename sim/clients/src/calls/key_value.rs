@@ -1,7 +1,7 @@
 //! Calls of the KV service: Put, Range, DeleteRange and Txn.
 
-use super::request::{bytes, unfit};
-use super::{Wire, answer};
+use super::request::{bytes, unsupported_op};
+use super::{CallContext, reply};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::record::{self, GetOptions, Op, Operand, Relation, Reply, SortBy};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -9,9 +9,9 @@ use pb::range_request::{SortOrder, SortTarget};
 use pb::request_op::Request as TxnOp;
 use tonic::{Response, Status};
 
-impl Wire<'_> {
+impl CallContext<'_> {
     /// Sends a RangeStream request and merges the streamed parts into one response.
-    async fn range_in_parts(&self, message: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+    async fn range_stream(&self, message: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
         let mut kv = self.kv.clone();
         let whole = async {
             let mut parts = kv.range_stream(self.request(message)).await?.into_inner();
@@ -27,32 +27,32 @@ impl Wire<'_> {
                 None => Err(Status::unknown("the answer has no last part")),
             }
         };
-        self.finish(whole).await
+        self.await_response(whole).await
     }
 
     pub(super) async fn key_value(&self, op: &Op) -> Result<Reply, Status> {
         let mut kv = self.kv.clone();
         match txn_op(op)? {
             TxnOp::RequestPut(message) => self
-                .finish(kv.put(self.request(message)))
+                .await_response(kv.put(self.request(message)))
                 .await
-                .map(answer::put),
+                .map(reply::put),
             TxnOp::RequestRange(message) if matches!(op, Op::Get { in_parts: true, .. }) => self
-                .range_in_parts(message)
+                .range_stream(message)
                 .await
-                .map(|found| answer::range(Some(op), &found)),
+                .map(|response| reply::range(Some(op), &response)),
             TxnOp::RequestRange(message) => self
-                .finish(kv.range(self.request(message)))
+                .await_response(kv.range(self.request(message)))
                 .await
-                .map(|found| answer::range(Some(op), &found)),
+                .map(|response| reply::range(Some(op), &response)),
             TxnOp::RequestDeleteRange(message) => self
-                .finish(kv.delete_range(self.request(message)))
+                .await_response(kv.delete_range(self.request(message)))
                 .await
-                .map(answer::delete),
+                .map(reply::delete),
             TxnOp::RequestTxn(message) => self
-                .finish(kv.txn(self.request(message)))
+                .await_response(kv.txn(self.request(message)))
                 .await
-                .map(|done| answer::txn(Some(op), done)),
+                .map(|done| reply::txn(Some(op), done)),
         }
     }
 }
@@ -135,7 +135,7 @@ fn txn_op(op: &Op) -> Result<TxnOp, Status> {
             success: branch(success)?,
             failure: branch(failure)?,
         }),
-        other => return Err(unfit(other)),
+        other => return Err(unsupported_op(other)),
     })
 }
 

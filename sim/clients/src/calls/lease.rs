@@ -1,13 +1,13 @@
 //! Calls of the Lease service.
 
-use super::request::unfit;
-use super::{Wire, answer};
+use super::request::unsupported_op;
+use super::{CallContext, reply};
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::record::{Op, Reply};
 use tonic::{Response, Status};
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn lease(&self, op: &Op) -> Result<Reply, Status> {
         let mut leases = self.leases.clone();
         match op {
@@ -16,20 +16,20 @@ impl Wire<'_> {
                     id: *lease,
                     ttl: *ttl,
                 };
-                let answer = self
-                    .finish(leases.lease_grant(self.request(message)))
+                let response = self
+                    .await_response(leases.lease_grant(self.request(message)))
                     .await?;
                 Ok(Reply {
-                    ttl: Some(answer.ttl),
-                    ..answer::header(answer.header.as_ref())
+                    ttl: Some(response.ttl),
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::LeaseRevoke { lease } => {
                 let message = pb::LeaseRevokeRequest { id: *lease };
-                let answer = self
-                    .finish(leases.lease_revoke(self.request(message)))
+                let response = self
+                    .await_response(leases.lease_revoke(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::LeaseKeepAlive { lease } => self.keep_alive(*lease).await,
             Op::LeaseTimeToLive { lease, keys } => {
@@ -37,23 +37,23 @@ impl Wire<'_> {
                     id: *lease,
                     keys: *keys,
                 };
-                let answer = self
-                    .finish(leases.lease_time_to_live(self.request(message)))
+                let response = self
+                    .await_response(leases.lease_time_to_live(self.request(message)))
                     .await?;
-                Ok(answer::time_to_live(&answer))
+                Ok(reply::time_to_live(&response))
             }
             Op::Leases {} => {
                 let message = pb::LeaseLeasesRequest {};
-                let answer = self
-                    .finish(leases.lease_leases(self.request(message)))
+                let response = self
+                    .await_response(leases.lease_leases(self.request(message)))
                     .await?;
-                let ids = answer.leases.iter().map(|lease| lease.id.to_string());
+                let ids = response.leases.iter().map(|lease| lease.id.to_string());
                 Ok(Reply {
                     names: ids.map(Into::into).collect(),
-                    ..answer::header(answer.header.as_ref())
+                    ..reply::header(response.header.as_ref())
                 })
             }
-            other => Err(unfit(other)),
+            other => Err(unsupported_op(other)),
         }
     }
 
@@ -61,17 +61,18 @@ impl Wire<'_> {
     async fn keep_alive(&self, lease: i64) -> Result<Reply, Status> {
         let mut leases = self.leases.clone();
         let messages = stream::iter([pb::LeaseKeepAliveRequest { id: lease }]);
-        let answer = async {
-            let answers = leases.lease_keep_alive(self.request(messages)).await?;
-            let answer = answers.into_inner().message().await?;
+        let response = async {
+            let responses = leases.lease_keep_alive(self.request(messages)).await?;
+            let response = responses.into_inner().message().await?;
             // The lease may have been renewed even without a response, so the outcome is unknown.
-            let answer = answer.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
-            Ok(Response::new(answer))
+            let response =
+                response.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
+            Ok(Response::new(response))
         };
-        let answer = self.finish(answer).await?;
+        let response = self.await_response(response).await?;
         Ok(Reply {
-            ttl: Some(answer.ttl),
-            ..answer::header(answer.header.as_ref())
+            ttl: Some(response.ttl),
+            ..reply::header(response.header.as_ref())
         })
     }
 }

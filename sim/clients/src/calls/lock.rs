@@ -1,12 +1,12 @@
 //! Calls of the Lock service.
 
-use super::request::unfit;
-use super::{Wire, answer};
+use super::request::unsupported_op;
+use super::{CallContext, reply};
 use gatehouse::pb::v3lockpb as pb;
 use gatehouse_judge::record::{Op, Reply, place_key};
 use tonic::Status;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn lock(&self, op: &Op) -> Result<Reply, Status> {
         let mut locks = self.locks.clone();
         let header = match op {
@@ -15,18 +15,20 @@ impl Wire<'_> {
                     name: name.as_bytes().to_vec().into(),
                     lease: *lease,
                 };
-                self.finish(locks.lock(self.request(message))).await?.header
+                self.await_response(locks.lock(self.request(message)))
+                    .await?
+                    .header
             }
             // Lock returns this key, but it is computed here, so that a client whose Lock got no response can still
             // unlock.
             Op::Unlock { name, lease } => {
                 let key = place_key(name, *lease).into();
                 let message = pb::UnlockRequest { key };
-                let answer = locks.unlock(self.request(message));
-                self.finish(answer).await?.header
+                let response = locks.unlock(self.request(message));
+                self.await_response(response).await?.header
             }
-            other => return Err(unfit(other)),
+            other => return Err(unsupported_op(other)),
         };
-        Ok(answer::header(header.as_ref()))
+        Ok(reply::header(header.as_ref()))
     }
 }

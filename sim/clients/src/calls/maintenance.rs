@@ -1,27 +1,27 @@
 //! Maintenance calls: status, snapshot, compaction, alarms, leader transfer, defragmentation and the member list.
 
-use super::request::unfit;
-use super::{Wire, answer};
+use super::request::unsupported_op;
+use super::{CallContext, reply};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::etcdserverpb::alarm_request::AlarmAction;
 use gatehouse_judge::record::{Op, Reply};
 use gatehouse_judge::text::Text;
 use tonic::{Response, Status};
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn maintenance(&self, op: &Op) -> Result<Reply, Status> {
         let mut maintenance = self.maintenance.clone();
         // A machine that has never been a member has no ID. Send 0, which matches no member.
-        let id = |member: &u64| self.site.id_of(*member).unwrap_or_default();
+        let id = |member: &u64| self.environment.id_of(*member).unwrap_or_default();
         match op {
             Op::MemberList { serializable } => self.member_list(*serializable).await,
             Op::Status {} => {
-                let answer = self
-                    .finish(maintenance.status(self.request(pb::StatusRequest {})))
+                let response = self
+                    .await_response(maintenance.status(self.request(pb::StatusRequest {})))
                     .await?;
                 Ok(Reply {
-                    count: answer.raft_applied_index.cast_signed(),
-                    ..answer::header(answer.header.as_ref())
+                    count: response.raft_applied_index.cast_signed(),
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::Snapshot {} => self.snapshot().await,
@@ -31,8 +31,8 @@ impl Wire<'_> {
                     physical: false,
                 };
                 let mut kv = self.kv.clone();
-                let answer = self.finish(kv.compact(self.request(message)));
-                Ok(answer::header(answer.await?.header.as_ref()))
+                let response = self.await_response(kv.compact(self.request(message)));
+                Ok(reply::header(response.await?.header.as_ref()))
             }
             Op::Alarms {} | Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => {
                 let (action, member) = match op {
@@ -41,9 +41,9 @@ impl Wire<'_> {
                     _ => (AlarmAction::Get, None),
                 };
                 // An alarm may name any ID, so a machine that has never been a member is identified by its number.
-                let named = |member: &u64| self.site.id_of(*member).unwrap_or(*member);
+                let alarm_id = |member: &u64| self.environment.id_of(*member).unwrap_or(*member);
                 let (member_id, alarm) = match member {
-                    Some(member) => (named(member), pb::AlarmType::Nospace),
+                    Some(member) => (alarm_id(member), pb::AlarmType::Nospace),
                     None => (0, pb::AlarmType::None),
                 };
                 let message = pb::AlarmRequest {
@@ -51,22 +51,22 @@ impl Wire<'_> {
                     member_id,
                     alarm: alarm.into(),
                 };
-                let answer = self.finish(maintenance.alarm(self.request(message)));
-                Ok(answer::header(answer.await?.header.as_ref()))
+                let response = self.await_response(maintenance.alarm(self.request(message)));
+                Ok(reply::header(response.await?.header.as_ref()))
             }
             Op::MoveLeader { to } => {
                 let message = pb::MoveLeaderRequest { target_id: id(to) };
-                self.finish(maintenance.move_leader(self.request(message)))
+                self.await_response(maintenance.move_leader(self.request(message)))
                     .await?;
-                Ok(done())
+                Ok(reply_without_header())
             }
             Op::Defragment {} => {
                 let message = pb::DefragmentRequest {};
-                self.finish(maintenance.defragment(self.request(message)))
+                self.await_response(maintenance.defragment(self.request(message)))
                     .await?;
-                Ok(done())
+                Ok(reply_without_header())
             }
-            other => Err(unfit(other)),
+            other => Err(unsupported_op(other)),
         }
     }
 
@@ -75,16 +75,16 @@ impl Wire<'_> {
             linearizable: !serializable,
         };
         let mut cluster = self.cluster.clone();
-        let answer = self
-            .finish(cluster.member_list(self.request(message)))
+        let response = self
+            .await_response(cluster.member_list(self.request(message)))
             .await?;
-        let urls = answer
+        let urls = response
             .members
             .iter()
             .map(|member| member.peer_ur_ls.first().map_or("", String::as_str));
         Ok(Reply {
             names: self.member_names(urls),
-            ..answer::header(answer.header.as_ref())
+            ..reply::header(response.header.as_ref())
         })
     }
 
@@ -93,9 +93,9 @@ impl Wire<'_> {
         // Ignore the scheme, which differs when members use TLS.
         let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
         let name = |url: &str| {
-            let mut machines = 1..=self.site.plan().cluster.machines();
-            let machine =
-                machines.find(|machine| address(&self.site.peer_url(*machine)) == address(url));
+            let mut machines = 1..=self.environment.plan().cluster.machines();
+            let machine = machines
+                .find(|machine| address(&self.environment.peer_url(*machine)) == address(url));
             machine.map_or_else(|| url.into(), |machine| format!("n{machine}").into())
         };
         let mut names: Vec<Text> = urls.map(name).collect();
@@ -107,22 +107,22 @@ impl Wire<'_> {
     async fn snapshot(&self) -> Result<Reply, Status> {
         let mut maintenance = self.maintenance.clone();
         let read = async {
-            let mut pieces = maintenance
+            let mut chunks = maintenance
                 .snapshot(self.request(pb::SnapshotRequest {}))
                 .await?
                 .into_inner();
             let mut header = None;
-            while let Some(piece) = pieces.message().await? {
-                header = piece.header;
+            while let Some(chunk) = chunks.message().await? {
+                header = chunk.header;
             }
-            Ok(Response::new(answer::header(header.as_ref())))
+            Ok(Response::new(reply::header(header.as_ref())))
         };
-        self.finish(read).await
+        self.await_response(read).await
     }
 }
 
 /// Returns the reply recorded for a long-running call. The header is omitted, because its revision is from the end of
 /// the call and not from the state against which the caller was authorised.
-fn done() -> Reply {
+fn reply_without_header() -> Reply {
     Reply::default()
 }

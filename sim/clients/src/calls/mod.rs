@@ -3,9 +3,8 @@
 //!
 //! This module never retries. A retry by the client is a new call, with its own number in the history.
 
-mod answer;
-mod elected;
 mod election;
+mod election_revisions;
 mod health;
 mod http_exchange;
 mod json;
@@ -17,15 +16,16 @@ mod member;
 mod observe;
 mod outcome;
 mod pipeline;
+mod reply;
 mod request;
 mod v2;
 mod watch;
 
-use elected::Elected;
+use election_revisions::ElectionRevisions;
 pub use outcome::code_name;
 
-use crate::plan::Issue;
-use crate::site::Site;
+use crate::environment::ClientEnvironment;
+use crate::plan::ExternalJwt;
 use crate::token::Token;
 use gatehouse::pb::etcdserverpb::auth_client::AuthClient;
 use gatehouse::pb::etcdserverpb::cluster_client::ClusterClient;
@@ -44,8 +44,10 @@ use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
 
+pub use crate::deprecated::calls::*;
+
 /// The result of sending a call: the reply, and the token if the operation was a login.
-type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
+type SendResult = Result<(Reply, Option<AsciiMetadataValue>), Status>;
 
 /// The parameters of one call.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +71,7 @@ pub(crate) enum Transport {
 
 /// A finished call and its outcome.
 #[derive(Clone, Debug)]
-pub struct Called {
+pub struct CompletedCall {
     /// The call's number in the history.
     pub number: u64,
     /// The outcome as the client saw it: success, a definite error, or unknown.
@@ -79,37 +81,41 @@ pub struct Called {
 }
 
 /// A client that holds connections to the members and records each of its calls in the history.
-pub struct Caller {
+pub struct RecordingClient {
     name: String,
-    site: Arc<dyn Site>,
+    environment: Arc<dyn ClientEnvironment>,
     /// The CN of the client's certificate.
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
-    elected: Elected,
+    election_revisions: ElectionRevisions,
     /// Highest number of calls that have been in flight at once. Each concurrent call has its own client name in the
     /// history.
-    lanes: u64,
+    max_concurrent_calls: u64,
 }
 
-impl Caller {
+impl RecordingClient {
     /// Creates a client called `name`, which connects on first use. `certificate` is the CN of its client certificate,
     /// and is ignored unless the cluster uses TLS.
-    pub fn new(site: &Arc<dyn Site>, name: impl Into<String>, certificate: Option<&str>) -> Caller {
+    pub fn new(
+        environment: &Arc<dyn ClientEnvironment>,
+        name: impl Into<String>,
+        certificate: Option<&str>,
+    ) -> RecordingClient {
         let name = name.into();
-        let certificate = certificate.filter(|_| site.plan().cluster.tls);
+        let certificate = certificate.filter(|_| environment.plan().cluster.tls);
         if let Some(user) = certificate {
-            site.event(What::Certified {
+            environment.event(What::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });
         }
-        Caller {
+        RecordingClient {
             name,
-            site: Arc::clone(site),
+            environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
-            elected: Elected::default(),
-            lanes: 1,
+            election_revisions: ElectionRevisions::default(),
+            max_concurrent_calls: 1,
         }
     }
 
@@ -119,28 +125,34 @@ impl Caller {
     }
 
     /// Makes a call over gRPC and waits for it to finish.
-    pub async fn call(&mut self, call: Call<'_>) -> Called {
+    pub async fn call(&mut self, call: Call<'_>) -> CompletedCall {
         self.call_over(Transport::Grpc, call).await
     }
 
     /// Makes a call over `transport` and waits for it to finish.
-    pub(crate) async fn call_over(&mut self, transport: Transport, call: Call<'_>) -> Called {
-        let op = self.elected.complete(call.op);
+    pub(crate) async fn call_over(
+        &mut self,
+        transport: Transport,
+        call: Call<'_>,
+    ) -> CompletedCall {
+        let op = self.election_revisions.fill_in_revision(call.op);
         let call = Call { op: &op, ..call };
         let token = call.token.map(|token| token.login);
-        let number = self.site.invoke(&self.name, call.member, token, call.op);
+        let number = self
+            .environment
+            .invoke(&self.name, call.member, token, call.op);
         let channel = self.channel(call.member);
-        let answer = self.send(channel, transport, number, call).await;
-        match &answer {
-            Ok((reply, _)) => self.elected.note(&op, reply),
+        let result = self.send(channel, transport, number, call).await;
+        match &result {
+            Ok((reply, _)) => self.election_revisions.record_campaign(&op, reply),
             Err(status) => self.after_failure(call.member, status),
         }
-        self.record_end(number, call, answer)
+        self.record_end(number, call, result)
     }
 
     /// Records the end of call `number`.
-    fn record_end(&self, number: u64, call: Call<'_>, answer: Answer) -> Called {
-        let (outcome, token) = match answer {
+    fn record_end(&self, number: u64, call: Call<'_>, result: SendResult) -> CompletedCall {
+        let (outcome, token) = match result {
             Ok((reply, token)) => (Outcome::Ok(Box::new(reply)), token),
             Err(status) => (outcome::classify(&status), None),
         };
@@ -154,12 +166,12 @@ impl Caller {
             outcome = ?outcome,
             "call"
         );
-        self.site.event(What::Return {
+        self.environment.event(What::Return {
             call: number,
             outcome: outcome.clone(),
         });
-        let take = |text| taken(number, text, false, &*self.site);
-        Called {
+        let take = |text| record_token(number, text, false, &*self.environment);
+        CompletedCall {
             number,
             outcome,
             token: token.map(take),
@@ -168,18 +180,18 @@ impl Caller {
 
     /// Reads the auth revision from a member, then signs a JWT with that revision outside the cluster. The result has
     /// no token if the call returned no auth revision.
-    pub async fn issue(&mut self, call: Call<'_>, issue: &Issue) -> Called {
+    pub async fn issue(&mut self, call: Call<'_>, issue: &ExternalJwt) -> CompletedCall {
         let called = self.call(call).await;
-        let told = match &called.outcome {
+        let auth_status = match &called.outcome {
             Outcome::Ok(reply) => reply.auth,
             _ => None,
         };
-        let text = told.and_then(|told| self.site.issue(told, issue));
+        let text = auth_status.and_then(|auth_status| self.environment.issue(auth_status, issue));
         let token = text.map(|text| {
             let text = text.parse().expect("a signed token is made of letters");
-            taken(called.number, text, issue.forged, &*self.site)
+            record_token(called.number, text, issue.forged, &*self.environment)
         });
-        Called { token, ..called }
+        CompletedCall { token, ..called }
     }
 
     /// Reads a member's key-value hashes (HashKV). The call is not recorded in the history, because it inspects the
@@ -196,16 +208,19 @@ impl Caller {
         let mut client = MaintenanceClient::new(self.channel(member));
         let mut request = Request::new(HashKvRequest { revision: 0 });
         request.set_timeout(timeout);
-        present(&mut request, token.map(|token| token.text.clone()));
-        let answer = in_time(timeout, client.hash_kv(request)).await;
-        if let Err(status) = &answer {
+        attach_token(&mut request, token.map(|token| token.text.clone()));
+        let result = await_with_timeout(timeout, client.hash_kv(request)).await;
+        if let Err(status) = &result {
             self.after_failure(member, status);
         }
-        answer
+        result
     }
 
     fn channel(&mut self, member: u64) -> Channel {
-        let connect = || self.site.connect(member, self.certificate.as_deref());
+        let connect = || {
+            self.environment
+                .connect(member, self.certificate.as_deref())
+        };
         self.channels.entry(member).or_insert_with(connect).clone()
     }
 
@@ -222,18 +237,23 @@ impl Caller {
         transport: Transport,
         number: u64,
         call: Call<'_>,
-    ) -> Answer {
-        let wire = self.wire(channel, number, call);
-        let op = self.site.outward(call.op);
+    ) -> SendResult {
+        let wire = self.call_context(channel, number, call);
+        let op = self.environment.outward(call.op);
         let (reply, token) = match transport {
             Transport::Grpc => wire.send(&op).await?,
             Transport::Json => (wire.json(&op).await?, None),
         };
-        Ok((self.site.inward(call.op, reply), token))
+        Ok((self.environment.inward(call.op, reply), token))
     }
 
-    fn wire<'c>(&'c self, channel: Channel, number: u64, call: Call<'c>) -> Wire<'c> {
-        Wire {
+    fn call_context<'c>(
+        &'c self,
+        channel: Channel,
+        number: u64,
+        call: Call<'c>,
+    ) -> CallContext<'c> {
+        CallContext {
             kv: KvClient::new(channel.clone()),
             leases: LeaseClient::new(channel.clone()),
             locks: LockClient::new(channel.clone()),
@@ -246,13 +266,13 @@ impl Caller {
             number,
             token: call.token,
             timeout: call.timeout,
-            site: &*self.site,
+            environment: &*self.environment,
         }
     }
 }
 
 /// The gRPC clients, token and timeout with which one call is sent.
-struct Wire<'c> {
+struct CallContext<'c> {
     kv: KvClient<Channel>,
     leases: LeaseClient<Channel>,
     locks: LockClient<Channel>,
@@ -267,27 +287,32 @@ struct Wire<'c> {
     token: Option<&'c Token>,
     timeout: Duration,
     /// Resolves password IDs and member IDs.
-    site: &'c dyn Site,
+    environment: &'c dyn ClientEnvironment,
 }
 
 /// Wraps the token that `call` produced. For a JWT, also records its claims in the history.
-fn taken(call: u64, text: AsciiMetadataValue, is_forged: bool, site: &dyn Site) -> Token {
+fn record_token(
+    call: u64,
+    text: AsciiMetadataValue,
+    is_forged: bool,
+    environment: &dyn ClientEnvironment,
+) -> Token {
     let signed = text.to_str().ok();
-    let signed = signed.and_then(|text| site.signed(call, text, is_forged));
+    let signed = signed.and_then(|text| environment.signed(call, text, is_forged));
     if let Some(signed) = signed {
-        site.event(What::Signed(Box::new(signed)));
+        environment.event(What::Signed(Box::new(signed)));
     }
     Token { login: call, text }
 }
 
-fn present<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {
+fn attach_token<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {
     if let Some(token) = token {
         let name = AsciiMetadataKey::from_static("token");
         request.metadata_mut().insert(name, token);
     }
 }
 
-impl Wire<'_> {
+impl CallContext<'_> {
     /// Wraps `message` in a request with the call's timeout, request ID and token.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
@@ -296,32 +321,35 @@ impl Wire<'_> {
             .metadata_mut()
             .insert("x-request-id", AsciiMetadataValue::from(self.number));
         let own = self.token.map(|token| token.text.clone());
-        present(&mut request, own.or_else(|| self.site.token_of_nobody()));
+        attach_token(
+            &mut request,
+            own.or_else(|| self.environment.token_of_nobody()),
+        );
         request
     }
 
     /// Waits for the response within the call's timeout, and returns its message.
-    async fn finish<R>(
+    async fn await_response<R>(
         &self,
         call: impl Future<Output = Result<tonic::Response<R>, Status>>,
     ) -> Result<R, Status> {
-        in_time(self.timeout, call).await
+        await_with_timeout(self.timeout, call).await
     }
 }
 
 /// Extra time to wait after a call's deadline, so that the channel reports its own timeout first. Only the channel
 /// knows whether the request was sent.
-const SLACK: Duration = Duration::from_millis(20);
+const DEADLINE_GRACE: Duration = Duration::from_millis(20);
 
 /// Awaits a whole call, including body and trailers, with a timeout. The platform's `with_deadline` is not used because
 /// it takes an async closure, which the compiler cannot prove to be `Send` in a task spawned with borrowed arguments.
-async fn in_time<R>(
+async fn await_with_timeout<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,
 ) -> Result<R, Status> {
-    let late = || Err(Status::deadline_exceeded("the call's deadline passed"));
-    let answer = tokio::time::timeout(timeout.saturating_add(SLACK), call).await;
-    answer
-        .unwrap_or_else(|_| late())
+    let timed_out = || Err(Status::deadline_exceeded("the call's deadline passed"));
+    let result = tokio::time::timeout(timeout.saturating_add(DEADLINE_GRACE), call).await;
+    result
+        .unwrap_or_else(|_| timed_out())
         .map(tonic::Response::into_inner)
 }

@@ -1,25 +1,25 @@
 //! The Observe call of the Election service.
 
 use super::request::bytes;
-use super::{Wire, answer};
+use super::{CallContext, reply};
 use gatehouse::pb::v3electionpb::LeaderRequest;
 use gatehouse_judge::record::Reply;
 use gatehouse_judge::text::Text;
 use std::time::Duration;
 use tonic::Status;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     /// Lists the leaders that the member reports within `for_ms`, or until the stream ends.
     pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
         let listening = Duration::from_millis(for_ms);
         let mut request = self.request(LeaderRequest { name: bytes(name) });
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut elections = self.elections.clone();
-        let mut answers = self.finish(elections.observe(request)).await?;
+        let mut responses = self.await_response(elections.observe(request)).await?;
         let mut reply = Reply::default();
         let listen = async {
-            while let Ok(Some(leader)) = answers.message().await {
-                reply.kvs.extend(leader.kv.iter().map(answer::pair));
+            while let Ok(Some(leader)) = responses.message().await {
+                reply.kvs.extend(leader.kv.iter().map(reply::pair));
             }
         };
         // Whether the stream ends or the time runs out, the reply keeps the leaders reported so far.

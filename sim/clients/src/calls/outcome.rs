@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_certain_no_is_a_refusal() {
+    fn only_errors_that_rule_out_any_effect_are_classified_as_refused() {
         let rows = [
             (
                 Code::PermissionDenied,

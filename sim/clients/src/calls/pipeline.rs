@@ -3,7 +3,7 @@
 //! In a history, each client has at most one call in flight. The second concurrent call of client `a` is therefore
 //! recorded under the name `a#2`, and so on.
 
-use super::{Call, Called, Caller, Transport, answer};
+use super::{Call, CompletedCall, RecordingClient, Transport, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
@@ -11,14 +11,14 @@ use gatehouse_judge::record::{Op, Reply, What};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
-impl Caller {
+impl RecordingClient {
     /// Makes `count` copies of `call` concurrently and waits for all of them. Lease calls use consecutive lease IDs.
     pub(crate) async fn call_many(
         &mut self,
         transport: Transport,
         call: Call<'_>,
         count: u64,
-    ) -> Vec<Called> {
+    ) -> Vec<CompletedCall> {
         let ops: Vec<Op> = (0..count)
             .map(|offset| with_lease_offset(call.op, offset))
             .collect();
@@ -27,26 +27,29 @@ impl Caller {
         for (lane, op) in (1..).zip(&ops) {
             let client = self.lane_name(lane);
             calls.push((
-                self.site.invoke(&client, call.member, token, op),
+                self.environment.invoke(&client, call.member, token, op),
                 Call { op, ..call },
             ));
         }
         let channel = self.channel(call.member);
-        let ended = if let Op::LeaseKeepAlive { .. } = call.op {
+        let completed = if let Op::LeaseKeepAlive { .. } = call.op {
             self.renew_on_one_stream(channel, &calls).await
         } else {
             let (this, channel) = (&*self, &channel);
             join_all(calls.iter().map(|(number, call)| async move {
-                let answer = this.send(channel.clone(), transport, *number, *call).await;
-                let error = answer.as_ref().err().cloned();
-                (this.record_end(*number, *call, answer), error)
+                let result = this.send(channel.clone(), transport, *number, *call).await;
+                let error = result.as_ref().err().cloned();
+                (this.record_end(*number, *call, result), error)
             }))
             .await
         };
-        for error in ended.iter().filter_map(|(_, error)| error.as_ref()) {
+        for error in completed.iter().filter_map(|(_, error)| error.as_ref()) {
             self.after_failure(call.member, error);
         }
-        ended.into_iter().map(|(called, _)| called).collect()
+        completed
+            .into_iter()
+            .map(|(finished, _)| finished)
+            .collect()
     }
 
     /// Returns the client name for concurrent call number `lane`, starting at 1. On a name's first use, records in the
@@ -56,13 +59,17 @@ impl Caller {
             return self.name.clone();
         }
         let name = format!("{}#{lane}", self.name);
-        if let Some(user) = self.certificate.as_deref().filter(|_| lane > self.lanes) {
-            self.site.event(What::Certified {
+        if let Some(user) = self
+            .certificate
+            .as_deref()
+            .filter(|_| lane > self.max_concurrent_calls)
+        {
+            self.environment.event(What::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });
         }
-        self.lanes = self.lanes.max(lane);
+        self.max_concurrent_calls = self.max_concurrent_calls.max(lane);
         name
     }
 
@@ -72,7 +79,7 @@ impl Caller {
         &self,
         channel: gatehouse::platform::Channel,
         calls: &[(u64, Call<'_>)],
-    ) -> Vec<(Called, Option<Status>)> {
+    ) -> Vec<(CompletedCall, Option<Status>)> {
         let Some((first, call)) = calls.first() else {
             return Vec::new();
         };
@@ -82,21 +89,21 @@ impl Caller {
             _ => None,
         });
         let requests: Vec<_> = leases.map(|id| pb::LeaseKeepAliveRequest { id }).collect();
-        let wire = self.wire(channel, *first, *call);
+        let wire = self.call_context(channel, *first, *call);
         let mut client = wire.leases.clone();
-        let mut answers = wire
-            .finish(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
+        let mut responses = wire
+            .await_response(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
             .await;
-        let mut ended = Vec::with_capacity(calls.len());
+        let mut completed = Vec::with_capacity(calls.len());
         for ((number, call), request) in calls.iter().zip(requests) {
-            let answer = match &mut answers {
-                Ok(answers) => next_renewal(answers, request.id, deadline).await,
+            let result = match &mut responses {
+                Ok(responses) => next_renewal(responses, request.id, deadline).await,
                 Err(status) => Err(status.clone()),
             };
-            let error = answer.as_ref().err().cloned();
+            let error = result.as_ref().err().cloned();
             if error.is_some() {
                 // The member may still have applied the later renewals, so their outcome is unknown.
-                answers = Err(Status::unknown(
+                responses = Err(Status::unknown(
                     "the stream ended before this renewal was answered",
                 ));
             }
@@ -104,40 +111,41 @@ impl Caller {
                 .as_ref()
                 .filter(|status| status.code() == Code::DataLoss)
             {
-                self.site
+                self.environment
                     .unmet(*number, format!("call {number}: {}", status.message()));
             }
-            ended.push((
-                self.record_end(*number, *call, answer.map(|reply| (reply, None))),
+            completed.push((
+                self.record_end(*number, *call, result.map(|reply| (reply, None))),
                 error,
             ));
         }
-        ended
+        completed
     }
 }
 
 /// Reads the keep-alive response for `lease`. A response for a different lease is reported as [`Code::DataLoss`].
 async fn next_renewal(
-    answers: &mut Streaming<pb::LeaseKeepAliveResponse>,
+    responses: &mut Streaming<pb::LeaseKeepAliveResponse>,
     lease: i64,
     deadline: Instant,
 ) -> Result<Reply, Status> {
-    let answer = timeout(
+    let response = timeout(
         deadline.saturating_duration_since(Instant::now()),
-        answers.message(),
+        responses.message(),
     )
     .await;
-    let answer = answer.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
-    let answer = answer.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
-    if answer.id != lease {
+    let response =
+        response.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
+    let response = response.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
+    if response.id != lease {
         return Err(Status::data_loss(format!(
             "the renewal of lease {lease} was answered for lease {}",
-            answer.id
+            response.id
         )));
     }
     Ok(Reply {
-        ttl: Some(answer.ttl),
-        ..answer::header(answer.header.as_ref())
+        ttl: Some(response.ttl),
+        ..reply::header(response.header.as_ref())
     })
 }
 

@@ -1,6 +1,6 @@
 //! Sends a plan's operation to the matching service. Also implements the calls of the Auth service.
 
-use super::{Answer, Wire, answer};
+use super::{CallContext, SendResult, reply};
 use bytes::Bytes;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
@@ -9,11 +9,13 @@ use gatehouse_judge::words;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     /// Sends `op` and waits for the response.
-    pub(super) async fn send(self, op: &Op) -> Answer {
+    pub(super) async fn send(self, op: &Op) -> SendResult {
         match op {
-            Op::Login { user, password: id } => self.login(user, self.site.password(id)).await,
+            Op::Login { user, password: id } => {
+                self.login(user, self.environment.password(id)).await
+            }
             Op::Put { .. }
             | Op::PutWith { .. }
             | Op::Get { .. }
@@ -65,22 +67,22 @@ impl Wire<'_> {
                 self.observe(name, *for_ms).await.map(|reply| (reply, None))
             }
             Op::Health { probe } => self.health(*probe).await.map(|reply| (reply, None)),
-            other => Err(unfit(other)),
+            other => Err(unsupported_op(other)),
         }
     }
 
-    async fn login(&self, user: &str, password: String) -> Answer {
+    async fn login(&self, user: &str, password: String) -> SendResult {
         let message = pb::AuthenticateRequest {
             name: user.to_owned(),
             password,
         };
         let mut auth = self.auth.clone();
         let response = self
-            .finish(auth.authenticate(self.request(message)))
+            .await_response(auth.authenticate(self.request(message)))
             .await?;
         let text = AsciiMetadataValue::try_from(response.token)
             .map_err(|_| Status::internal("the token is no header value"))?;
-        Ok((answer::header(response.header.as_ref()), Some(text)))
+        Ok((reply::header(response.header.as_ref()), Some(text)))
     }
 
     async fn user(&self, op: &Op) -> Result<Reply, Status> {
@@ -89,65 +91,73 @@ impl Wire<'_> {
             Op::UserAdd { user, password: id } => {
                 let message = pb::AuthUserAddRequest {
                     name: user.into(),
-                    password: self.site.password(id),
+                    password: self.environment.password(id),
                     ..Default::default()
                 };
-                let answer = self.finish(auth.user_add(self.request(message))).await?;
-                Ok(answer::header(answer.header.as_ref()))
+                let response = self
+                    .await_response(auth.user_add(self.request(message)))
+                    .await?;
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::UserDelete { user } => {
                 let message = pb::AuthUserDeleteRequest { name: user.into() };
-                let answer = self.finish(auth.user_delete(self.request(message))).await?;
-                Ok(answer::header(answer.header.as_ref()))
+                let response = self
+                    .await_response(auth.user_delete(self.request(message)))
+                    .await?;
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::UserGet { user } => {
                 let message = pb::AuthUserGetRequest { name: user.into() };
-                let answer = self.finish(auth.user_get(self.request(message))).await?;
+                let response = self
+                    .await_response(auth.user_get(self.request(message)))
+                    .await?;
                 Ok(Reply {
-                    names: answer.roles.into_iter().map(Into::into).collect(),
-                    ..answer::header(answer.header.as_ref())
+                    names: response.roles.into_iter().map(Into::into).collect(),
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::UserList {} => {
                 let message = pb::AuthUserListRequest {};
-                let answer = self.finish(auth.user_list(self.request(message))).await?;
+                let response = self
+                    .await_response(auth.user_list(self.request(message)))
+                    .await?;
                 Ok(Reply {
-                    names: answer.users.into_iter().map(Into::into).collect(),
-                    ..answer::header(answer.header.as_ref())
+                    names: response.users.into_iter().map(Into::into).collect(),
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::ChangePassword { user, password: id } => {
                 let message = pb::AuthUserChangePasswordRequest {
                     name: user.into(),
-                    password: self.site.password(id),
+                    password: self.environment.password(id),
                     ..Default::default()
                 };
-                let answer = self
-                    .finish(auth.user_change_password(self.request(message)))
+                let response = self
+                    .await_response(auth.user_change_password(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::GrantRole { user, role } => {
                 let message = pb::AuthUserGrantRoleRequest {
                     user: user.into(),
                     role: role.into(),
                 };
-                let answer = self
-                    .finish(auth.user_grant_role(self.request(message)))
+                let response = self
+                    .await_response(auth.user_grant_role(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::RevokeRole { user, role } => {
                 let message = pb::AuthUserRevokeRoleRequest {
                     name: user.into(),
                     role: role.into(),
                 };
-                let answer = self
-                    .finish(auth.user_revoke_role(self.request(message)))
+                let response = self
+                    .await_response(auth.user_revoke_role(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
-            other => Err(unfit(other)),
+            other => Err(unsupported_op(other)),
         }
     }
 
@@ -156,29 +166,37 @@ impl Wire<'_> {
         match op {
             Op::RoleAdd { role } => {
                 let message = pb::AuthRoleAddRequest { name: role.into() };
-                let answer = self.finish(auth.role_add(self.request(message))).await?;
-                Ok(answer::header(answer.header.as_ref()))
+                let response = self
+                    .await_response(auth.role_add(self.request(message)))
+                    .await?;
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::RoleDelete { role } => {
                 let message = pb::AuthRoleDeleteRequest { role: role.into() };
-                let answer = self.finish(auth.role_delete(self.request(message))).await?;
-                Ok(answer::header(answer.header.as_ref()))
+                let response = self
+                    .await_response(auth.role_delete(self.request(message)))
+                    .await?;
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::RoleGet { role } => {
                 let message = pb::AuthRoleGetRequest { role: role.into() };
-                let answer = self.finish(auth.role_get(self.request(message))).await?;
-                let permissions = answer.perm.iter().map(answer::grant).collect();
+                let response = self
+                    .await_response(auth.role_get(self.request(message)))
+                    .await?;
+                let permissions = response.perm.iter().map(reply::grant).collect();
                 Ok(Reply {
                     permissions,
-                    ..answer::header(answer.header.as_ref())
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::RoleList {} => {
                 let message = pb::AuthRoleListRequest {};
-                let answer = self.finish(auth.role_list(self.request(message))).await?;
+                let response = self
+                    .await_response(auth.role_list(self.request(message)))
+                    .await?;
                 Ok(Reply {
-                    names: answer.roles.into_iter().map(Into::into).collect(),
-                    ..answer::header(answer.header.as_ref())
+                    names: response.roles.into_iter().map(Into::into).collect(),
+                    ..reply::header(response.header.as_ref())
                 })
             }
             Op::GrantPermission { role, grant } => {
@@ -186,10 +204,10 @@ impl Wire<'_> {
                     name: role.into(),
                     perm: Some(permission(grant)),
                 };
-                let answer = self
-                    .finish(auth.role_grant_permission(self.request(message)))
+                let response = self
+                    .await_response(auth.role_grant_permission(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::RevokePermission {
                 role,
@@ -201,50 +219,54 @@ impl Wire<'_> {
                     key: bytes(key),
                     range_end: bytes(range_end),
                 };
-                let answer = self
-                    .finish(auth.role_revoke_permission(self.request(message)))
+                let response = self
+                    .await_response(auth.role_revoke_permission(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
-            other => self.switch(other).await,
+            other => self.auth_switch_or_status(other).await,
         }
     }
 
-    async fn switch(&self, op: &Op) -> Result<Reply, Status> {
+    async fn auth_switch_or_status(&self, op: &Op) -> Result<Reply, Status> {
         let mut auth = self.auth.clone();
         match op {
             Op::AuthEnable {} => {
                 let message = pb::AuthEnableRequest {};
-                let answer = self.finish(auth.auth_enable(self.request(message))).await?;
-                Ok(answer::header(answer.header.as_ref()))
+                let response = self
+                    .await_response(auth.auth_enable(self.request(message)))
+                    .await?;
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::AuthDisable {} => {
                 let message = pb::AuthDisableRequest {};
-                let answer = self
-                    .finish(auth.auth_disable(self.request(message)))
+                let response = self
+                    .await_response(auth.auth_disable(self.request(message)))
                     .await?;
-                Ok(answer::header(answer.header.as_ref()))
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::AuthStatus {} => {
                 let message = pb::AuthStatusRequest {};
-                let answer = self.finish(auth.auth_status(self.request(message))).await?;
+                let response = self
+                    .await_response(auth.auth_status(self.request(message)))
+                    .await?;
                 let status = record::AuthStatus {
-                    enabled: answer.enabled,
-                    revision: answer.auth_revision,
+                    enabled: response.enabled,
+                    revision: response.auth_revision,
                 };
                 Ok(Reply {
                     auth: Some(status),
-                    ..answer::header(answer.header.as_ref())
+                    ..reply::header(response.header.as_ref())
                 })
             }
-            other => Err(unfit(other)),
+            other => Err(unsupported_op(other)),
         }
     }
 }
 
 /// Returns the error for an operation that this code path cannot send. The history records the call as rejected, which
 /// is correct because nothing was sent.
-pub(super) fn unfit(op: &Op) -> Status {
+pub(super) fn unsupported_op(op: &Op) -> Status {
     Status::unimplemented(format!(
         "no client can send \"{}\" like this",
         words::describe_op(op)

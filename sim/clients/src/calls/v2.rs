@@ -1,7 +1,7 @@
 //! Requests of etcd's v2 API: plain HTTP with basic auth and JSON responses.
 
-use super::Wire;
-use super::request::unfit;
+use super::CallContext;
+use super::request::unsupported_op;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatehouse_judge::record::{Op, Pair, Reply, V2Ask};
@@ -11,39 +11,39 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 /// An HTTP request of the v2 API: method, path below `/v2/`, and body.
-type Asked = (Method, String, String);
+type V2HttpRequest = (Method, String, String);
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
-impl Wire<'_> {
+impl CallContext<'_> {
     pub(super) async fn v2(&self, op: &Op) -> Result<Reply, Status> {
         let Op::V2 {
             user,
             password,
-            ask,
+            ask: v2_request,
         } = op
         else {
-            return Err(unfit(op));
+            return Err(unsupported_op(op));
         };
-        let (method, path, body) = self.asked(ask);
+        let (method, path, body) = self.v2_http_request(v2_request);
         let mut request = Request::builder()
             .method(method)
             .uri(format!("http://member/v2/{path}"))
             .header(header::CONTENT_TYPE, FORM);
         if !user.is_empty() {
-            let password = self.site.password(password);
-            let named = BASE64_STANDARD.encode(format!("{user}:{password}"));
-            request = request.header(header::AUTHORIZATION, format!("Basic {named}"));
+            let password = self.environment.password(password);
+            let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
+            request = request.header(header::AUTHORIZATION, format!("Basic {credentials}"));
         }
         let (status, body) = self.exchange(request, body).await?;
-        understood(status, ask, &body)
+        parse_response(status, v2_request, &body)
     }
 
-    fn asked(&self, ask: &V2Ask) -> Asked {
+    fn v2_http_request(&self, v2_request: &V2Ask) -> V2HttpRequest {
         let user = |name: &Text| format!("auth/users/{name}");
         let role = |name: &Text| format!("auth/roles/{name}");
         let patterns = |pattern: &Text| json!({ "kv": { "read": [pattern], "write": [pattern] } });
-        let (method, path, body) = match ask {
+        let (method, path, body) = match v2_request {
             V2Ask::Put { key, value } => {
                 return (Method::PUT, format!("keys{key}"), format!("value={value}"));
             }
@@ -58,7 +58,7 @@ impl Wire<'_> {
                 password,
                 roles,
             } => {
-                let password = self.site.password(password);
+                let password = self.environment.password(password);
                 let body = json!({ "user": name, "password": password, "roles": roles });
                 (Method::PUT, user(name), body)
             }
@@ -107,19 +107,20 @@ impl Wire<'_> {
 }
 
 /// Converts a v2 response to a reply or an error. After a server error, it is unknown whether the request was executed.
-fn understood(status: StatusCode, ask: &V2Ask, body: &Value) -> Result<Reply, Status> {
-    let said = [&body["message"], &body["cause"]].map(|said| said.as_str().unwrap_or_default());
-    let said = format!("{status}: {}", said.join(" "));
+fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Result<Reply, Status> {
+    let message =
+        [&body["message"], &body["cause"]].map(|message| message.as_str().unwrap_or_default());
+    let message = format!("{status}: {}", message.join(" "));
     if status == StatusCode::UNAUTHORIZED {
-        return Err(Status::permission_denied(said));
+        return Err(Status::permission_denied(message));
     }
     if status.is_client_error() {
-        return Err(Status::failed_precondition(said));
+        return Err(Status::failed_precondition(message));
     }
     if !status.is_success() {
-        return Err(Status::unavailable(said));
+        return Err(Status::unavailable(message));
     }
-    let (V2Ask::Get { key, .. } | V2Ask::Watch { key }) = ask else {
+    let (V2Ask::Get { key, .. } | V2Ask::Watch { key }) = v2_request else {
         return Ok(Reply::default());
     };
     // A watch that ends without a change returns no value, so its outcome is unknown.

@@ -1,7 +1,7 @@
 //! Watch calls: opens a watch, collects its events for a fixed time, then closes it.
 
-use super::request::{bytes, unfit};
-use super::{Wire, answer, code_name};
+use super::request::{bytes, unsupported_op};
+use super::{CallContext, code_name, reply};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
@@ -13,15 +13,15 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
 /// IDs of the duplicate watches that are opened before and after the recorded watch.
-const TWINS: [i64; 2] = [7, 8];
+const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
 
 /// Watch ID of responses that apply to the whole stream.
-const WHOLE_STREAM: i64 = -1;
+const STREAM_WIDE_WATCH_ID: i64 = -1;
 
 /// Number of progress requests sent by a watch that has the `progress` option.
 const PROGRESS_REQUESTS: u32 = 8;
 
-impl Wire<'_> {
+impl CallContext<'_> {
     /// Opens one watch on a new stream. Once the watch is created, the call counts as successful, and the reply holds
     /// the events received, however the stream ends.
     pub(super) async fn watch(&self, op: &Op) -> Result<Reply, Status> {
@@ -39,7 +39,7 @@ impl Wire<'_> {
             ..
         }) = op
         else {
-            return Err(unfit(op));
+            return Err(unsupported_op(op));
         };
         let options = match op {
             Op::WatchWith { options, .. } => *options,
@@ -62,20 +62,27 @@ impl Wire<'_> {
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut watches = self.watches.clone();
         let opened = async {
-            let mut answers = watches.watch(request).await?.into_inner();
+            let mut responses = watches.watch(request).await?.into_inner();
             if options.twin {
-                creation(&mut answers).await?;
+                next_create_response(&mut responses).await?;
             }
-            Ok(Response::new((creation(&mut answers).await?, answers)))
+            Ok(Response::new((
+                next_create_response(&mut responses).await?,
+                responses,
+            )))
         };
-        let (created, mut answers) = self.finish(opened).await?;
+        let (created, mut responses) = self.await_response(opened).await?;
         if created.canceled {
-            return Err(status(&created.cancel_reason));
+            return Err(parse_cancel_reason(&created.cancel_reason));
         }
-        let mut reply = answer::header(created.header.as_ref());
+        let mut reply = reply::header(created.header.as_ref());
         // A timeout here means that the watch was still open and the client closed it.
-        let heard = timeout(listening, listen(&mut answers, options, &mut reply)).await;
-        reply.watched.get_or_insert_default().left = heard.is_err();
+        let collected = timeout(
+            listening,
+            collect_events(&mut responses, options, &mut reply),
+        )
+        .await;
+        reply.watched.get_or_insert_default().left = collected.is_err();
         Ok(reply)
     }
 }
@@ -88,9 +95,9 @@ fn requests(
 ) -> impl Stream<Item = pb::WatchRequest> {
     let mut timed = Vec::new();
     let ids = [
-        options.twin.then_some(TWINS[0]),
+        options.twin.then_some(DUPLICATE_WATCH_IDS[0]),
         Some(0),
-        options.twin_behind.then_some(TWINS[1]),
+        options.twin_behind.then_some(DUPLICATE_WATCH_IDS[1]),
     ];
     for watch_id in ids.into_iter().flatten() {
         let create = pb::WatchCreateRequest {
@@ -109,7 +116,7 @@ fn requests(
     }
     timed.sort_by_key(|(after, _)| *after);
     let start = Instant::now();
-    let in_time = move |(after, request): (Duration, RequestUnion)| async move {
+    let send_when_due = move |(after, request): (Duration, RequestUnion)| async move {
         if !after.is_zero() {
             sleep_until(start + after).await;
         }
@@ -117,47 +124,53 @@ fn requests(
             request_union: Some(request),
         }
     };
-    stream::iter(timed).then(in_time).chain(stream::pending())
+    stream::iter(timed)
+        .then(send_when_due)
+        .chain(stream::pending())
 }
 
 /// Returns the next response to a create request, skipping all other responses.
-async fn creation(answers: &mut Streaming<pb::WatchResponse>) -> Result<pb::WatchResponse, Status> {
-    while let Some(answer) = answers.message().await? {
-        if answer.created {
-            return Ok(answer);
+async fn next_create_response(
+    responses: &mut Streaming<pb::WatchResponse>,
+) -> Result<pb::WatchResponse, Status> {
+    while let Some(response) = responses.message().await? {
+        if response.created {
+            return Ok(response);
         }
     }
     Err(Status::unknown("the stream ended unanswered"))
 }
 
 /// Records the watch's events and progress notifications in `reply` until the watch ends.
-async fn listen(
-    answers: &mut Streaming<pb::WatchResponse>,
+async fn collect_events(
+    responses: &mut Streaming<pb::WatchResponse>,
     options: WatchOptions,
     reply: &mut Reply,
 ) {
     let watched = reply.watched.get_or_insert_default();
-    while let Ok(Some(answer)) = answers.message().await {
-        if answer.created || TWINS.contains(&answer.watch_id) {
+    while let Ok(Some(response)) = responses.message().await {
+        if response.created || DUPLICATE_WATCH_IDS.contains(&response.watch_id) {
             continue;
         }
-        if answer.watch_id == WHOLE_STREAM {
+        if response.watch_id == STREAM_WIDE_WATCH_ID {
             reply.responses.push(Reply {
                 count: i64::try_from(watched.changes.len()).expect("changes fit in memory"),
-                ..answer::header(answer.header.as_ref())
+                ..reply::header(response.header.as_ref())
             });
         }
-        for event in &answer.events {
-            watched.changes.push(answer::change(event));
+        for event in &response.events {
+            watched.changes.push(reply::change(event));
             if options.prev_kv {
-                let previous = event.prev_kv.as_ref().map(answer::pair);
+                let previous = event.prev_kv.as_ref().map(reply::pair);
                 reply.kvs.push(previous.unwrap_or_default());
             }
         }
-        if answer.canceled {
+        if response.canceled {
             // A cancellation due to compaction has no reason text, only the compacted revision.
-            watched.ended = Some(match answer.compact_revision {
-                0 => status(&answer.cancel_reason).message().into(),
+            watched.ended = Some(match response.compact_revision {
+                0 => parse_cancel_reason(&response.cancel_reason)
+                    .message()
+                    .into(),
                 _ => format!("etcdserver: {}", Refusal::Compacted.text()).into(),
             });
             return;
@@ -166,9 +179,9 @@ async fn listen(
 }
 
 /// Parses a watch's cancel reason, which is a gRPC status in Go's string format.
-fn status(reason: &str) -> Status {
-    let spelled = reason.strip_prefix("rpc error: code = ");
-    let Some((name, message)) = spelled.and_then(|rest| rest.split_once(" desc = ")) else {
+fn parse_cancel_reason(reason: &str) -> Status {
+    let formatted = reason.strip_prefix("rpc error: code = ");
+    let Some((name, message)) = formatted.and_then(|rest| rest.split_once(" desc = ")) else {
         return Status::unknown(reason);
     };
     let mut codes = (0..=16).map(Code::from_i32);
@@ -178,18 +191,19 @@ fn status(reason: &str) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use super::status;
+    use super::parse_cancel_reason;
     use tonic::Code;
 
     #[test]
-    fn a_reason_is_read_as_the_status_that_it_spells() {
-        let denied =
-            status("rpc error: code = PermissionDenied desc = etcdserver: permission denied");
+    fn cancel_reason_is_parsed_into_grpc_code_and_message() {
+        let denied = parse_cancel_reason(
+            "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
+        );
         assert_eq!(
             (denied.code(), denied.message()),
             (Code::PermissionDenied, "etcdserver: permission denied")
         );
-        let other = status("mvcc: watcher range is empty");
+        let other = parse_cancel_reason("mvcc: watcher range is empty");
         assert_eq!(
             (other.code(), other.message()),
             (Code::Unknown, "mvcc: watcher range is empty")

@@ -8,29 +8,31 @@ use gatehouse_judge::record::{Op, Outcome};
 
 /// The action that a retrying client takes after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Advice {
+pub(crate) enum RetryDecision {
     /// Accept the outcome and do not retry.
     Accept,
     /// Retry the call, on another member if the client has a choice.
-    Repeat,
+    Retry,
     /// Log in again, then retry the call.
     LoginFirst,
 }
 
 /// Decides whether to retry `op` after `outcome`.
-pub(crate) fn advise(op: &Op, outcome: &Outcome) -> Advice {
+pub(crate) fn retry_decision(op: &Op, outcome: &Outcome) -> RetryDecision {
     match outcome {
-        Outcome::Ok(_) => Advice::Accept,
-        Outcome::Refused { code, .. } if code == "Unavailable" => Advice::Repeat,
-        Outcome::Refused { message, .. } if renews(message) => Advice::LoginFirst,
-        Outcome::Refused { .. } => Advice::Accept,
-        Outcome::Unknown { .. } if repeatable(op) => Advice::Repeat,
-        Outcome::Unknown { .. } => Advice::Accept,
+        Outcome::Ok(_) => RetryDecision::Accept,
+        Outcome::Refused { code, .. } if code == "Unavailable" => RetryDecision::Retry,
+        Outcome::Refused { message, .. } if requires_new_token(message) => {
+            RetryDecision::LoginFirst
+        }
+        Outcome::Refused { .. } => RetryDecision::Accept,
+        Outcome::Unknown { .. } if is_idempotent(op) => RetryDecision::Retry,
+        Outcome::Unknown { .. } => RetryDecision::Accept,
     }
 }
 
 /// Returns whether `message` is one of the errors on which etcd's client fetches a new token.
-fn renews(message: &str) -> bool {
+fn requires_new_token(message: &str) -> bool {
     [
         "etcdserver: invalid auth token",
         "etcdserver: revision of auth store is old",
@@ -39,7 +41,7 @@ fn renews(message: &str) -> bool {
 }
 
 /// Returns whether executing `op` twice has the same effect as executing it once.
-fn repeatable(op: &Op) -> bool {
+fn is_idempotent(op: &Op) -> bool {
     match op {
         Op::Login { .. }
         | Op::AuthStatus {}
@@ -72,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_safe_is_repeated() {
+    fn calls_are_retried_only_when_a_retry_is_safe() {
         let put = Op::Put {
             key: "k".into(),
             value: "v".into(),
@@ -92,17 +94,17 @@ mod tests {
             message: message.into(),
         };
         let rows = [
-            (&put, lost.clone(), Advice::Accept),
-            (&login, lost, Advice::Repeat),
+            (&put, lost.clone(), RetryDecision::Accept),
+            (&login, lost, RetryDecision::Retry),
             (
                 &put,
                 refused("Unavailable", "not sent: connection refused"),
-                Advice::Repeat,
+                RetryDecision::Retry,
             ),
             (
                 &put,
                 refused("Unauthenticated", "etcdserver: invalid auth token"),
-                Advice::LoginFirst,
+                RetryDecision::LoginFirst,
             ),
             (
                 &put,
@@ -110,16 +112,16 @@ mod tests {
                     "InvalidArgument",
                     "etcdserver: revision of auth store is old",
                 ),
-                Advice::LoginFirst,
+                RetryDecision::LoginFirst,
             ),
             (
                 &put,
                 refused("PermissionDenied", "etcdserver: permission denied"),
-                Advice::Accept,
+                RetryDecision::Accept,
             ),
         ];
-        for (op, outcome, advice) in rows {
-            assert_eq!(advise(op, &outcome), advice, "{outcome:?}");
+        for (op, outcome, decision) in rows {
+            assert_eq!(retry_decision(op, &outcome), decision, "{outcome:?}");
         }
     }
 }

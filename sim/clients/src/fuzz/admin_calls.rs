@@ -1,14 +1,14 @@
 //! Generates the calls of admin clients. They never change the user `root` or its role, because the liveness check
 //! needs both.
 
-use super::cast::{PASSWORDS, RANGES, ROLES, USERS, grant, password};
-use super::menu::Menu;
-use crate::chance::Rng;
+use super::cast::{PASSWORDS_PER_USER, RANGES, ROLES, USERS, password, random_grant};
+use super::menu::WeightedChoices;
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// An action of an admin. Some actions consist of several consecutive calls.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum AdminAction {
     ChangePassword,
     GrantRole,
     RevokeRole,
@@ -17,15 +17,15 @@ pub(super) enum Kind {
     UserDelete,
     UserAdd,
     /// Deletes a user and creates a new one with the same name.
-    UserAgain,
+    RecreateUser,
     RoleDelete,
     RoleAdd,
     /// Deletes a role and creates a new one with the same name and no permissions.
-    RoleAgain,
+    RecreateRole,
     Demote,
     Promote,
-    Toggle,
-    Status,
+    ToggleAuth,
+    AuthStatus,
     UserGet,
     RoleGet,
     UserList,
@@ -33,52 +33,52 @@ pub(super) enum Kind {
 }
 
 /// Relative weight of each admin action.
-const KINDS: [(u64, Kind); 19] = [
-    (6, Kind::ChangePassword),
-    (5, Kind::GrantRole),
-    (6, Kind::RevokeRole),
-    (5, Kind::GrantPermission),
-    (6, Kind::RevokePermission),
-    (2, Kind::UserDelete),
-    (2, Kind::UserAdd),
-    (3, Kind::UserAgain),
-    (2, Kind::RoleDelete),
-    (2, Kind::RoleAdd),
-    (2, Kind::RoleAgain),
-    (3, Kind::Demote),
-    (3, Kind::Promote),
-    (2, Kind::Toggle),
-    (1, Kind::Status),
-    (1, Kind::UserGet),
-    (1, Kind::RoleGet),
-    (1, Kind::UserList),
-    (1, Kind::RoleList),
+const ACTION_WEIGHTS: [(u64, AdminAction); 19] = [
+    (6, AdminAction::ChangePassword),
+    (5, AdminAction::GrantRole),
+    (6, AdminAction::RevokeRole),
+    (5, AdminAction::GrantPermission),
+    (6, AdminAction::RevokePermission),
+    (2, AdminAction::UserDelete),
+    (2, AdminAction::UserAdd),
+    (3, AdminAction::RecreateUser),
+    (2, AdminAction::RoleDelete),
+    (2, AdminAction::RoleAdd),
+    (2, AdminAction::RecreateRole),
+    (3, AdminAction::Demote),
+    (3, AdminAction::Promote),
+    (2, AdminAction::ToggleAuth),
+    (1, AdminAction::AuthStatus),
+    (1, AdminAction::UserGet),
+    (1, AdminAction::RoleGet),
+    (1, AdminAction::UserList),
+    (1, AdminAction::RoleList),
 ];
 
 /// Generates admin calls from the subset of actions that one seed has selected.
-pub(super) struct AdminCalls(Menu<Kind>);
+pub(super) struct AdminCallGenerator(WeightedChoices<AdminAction>);
 
-impl AdminCalls {
-    pub(super) fn new(rng: &mut Rng) -> AdminCalls {
-        AdminCalls(Menu::some_of(&KINDS, rng))
+impl AdminCallGenerator {
+    pub(super) fn new(rng: &mut Rng) -> AdminCallGenerator {
+        AdminCallGenerator(WeightedChoices::random_subset(&ACTION_WEIGHTS, rng))
     }
 
     /// Generates the calls of one random action.
-    pub(super) fn draw(&self, rng: &mut Rng) -> Vec<Op> {
+    pub(super) fn generate(&self, rng: &mut Rng) -> Vec<Op> {
         let user = *rng.pick(&USERS).expect("not empty");
         let role = *rng.pick(&ROLES).expect("not empty");
-        match self.0.draw(rng) {
-            Kind::ChangePassword => vec![Op::ChangePassword {
+        match self.0.choose(rng) {
+            AdminAction::ChangePassword => vec![Op::ChangePassword {
                 user: user.into(),
                 password: any_password(user, rng),
             }],
-            Kind::GrantRole => vec![grant_role(user, role)],
-            Kind::RevokeRole => vec![revoke_role(user, role)],
-            Kind::GrantPermission => vec![Op::GrantPermission {
+            AdminAction::GrantRole => vec![grant_role(user, role)],
+            AdminAction::RevokeRole => vec![revoke_role(user, role)],
+            AdminAction::GrantPermission => vec![Op::GrantPermission {
                 role: role.into(),
-                grant: grant(rng),
+                grant: random_grant(rng),
             }],
-            Kind::RevokePermission => {
+            AdminAction::RevokePermission => {
                 let (key, range_end) = *rng.pick(&RANGES).expect("not empty");
                 vec![Op::RevokePermission {
                     role: role.into(),
@@ -86,28 +86,28 @@ impl AdminCalls {
                     range_end: range_end.into(),
                 }]
             }
-            Kind::UserDelete => vec![Op::UserDelete { user: user.into() }],
-            Kind::UserAdd => vec![user_add(user, rng)],
-            Kind::UserAgain => vec![
+            AdminAction::UserDelete => vec![Op::UserDelete { user: user.into() }],
+            AdminAction::UserAdd => vec![user_add(user, rng)],
+            AdminAction::RecreateUser => vec![
                 Op::UserDelete { user: user.into() },
                 user_add(user, rng),
                 grant_role(user, role),
             ],
-            Kind::RoleDelete => vec![Op::RoleDelete { role: role.into() }],
-            Kind::RoleAdd => vec![Op::RoleAdd { role: role.into() }],
-            Kind::RoleAgain => vec![
+            AdminAction::RoleDelete => vec![Op::RoleDelete { role: role.into() }],
+            AdminAction::RoleAdd => vec![Op::RoleAdd { role: role.into() }],
+            AdminAction::RecreateRole => vec![
                 Op::RoleDelete { role: role.into() },
                 Op::RoleAdd { role: role.into() },
                 grant_role(user, role),
             ],
-            Kind::Demote => vec![revoke_role("boss", "root")],
-            Kind::Promote => vec![grant_role("boss", "root")],
-            Kind::Toggle => vec![Op::AuthDisable {}, Op::AuthEnable {}],
-            Kind::Status => vec![Op::AuthStatus {}],
-            Kind::UserGet => vec![Op::UserGet { user: user.into() }],
-            Kind::RoleGet => vec![Op::RoleGet { role: role.into() }],
-            Kind::UserList => vec![Op::UserList {}],
-            Kind::RoleList => vec![Op::RoleList {}],
+            AdminAction::Demote => vec![revoke_role("boss", "root")],
+            AdminAction::Promote => vec![grant_role("boss", "root")],
+            AdminAction::ToggleAuth => vec![Op::AuthDisable {}, Op::AuthEnable {}],
+            AdminAction::AuthStatus => vec![Op::AuthStatus {}],
+            AdminAction::UserGet => vec![Op::UserGet { user: user.into() }],
+            AdminAction::RoleGet => vec![Op::RoleGet { role: role.into() }],
+            AdminAction::UserList => vec![Op::UserList {}],
+            AdminAction::RoleList => vec![Op::RoleList {}],
         }
     }
 }
@@ -117,7 +117,7 @@ pub(super) fn any_password(user: &str, rng: &mut Rng) -> gatehouse_judge::text::
     let number = if rng.chance(0.6) {
         1
     } else {
-        rng.between(1, PASSWORDS)
+        rng.between(1, PASSWORDS_PER_USER)
     };
     password(user, number).into()
 }

@@ -1,7 +1,7 @@
 //! The users, roles, permissions and keys of generated plans. The pools are small, so that calls often conflict.
 
-use crate::chance::Rng;
 use crate::plan::Step;
+use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 /// Keys that clients write. They are adjacent in key order, so that range bounds fall on, between and next to them.
@@ -34,7 +34,7 @@ pub(super) const ALICES_ROLE: &str = ROLES[0];
 pub(super) const USERS: [&str; 5] = ["alice", "bob", "carol", "boss", "dave"];
 
 /// The users that are not admins.
-pub(super) const ORDINARY: [&str; 4] = ["alice", "bob", "carol", "dave"];
+pub(super) const ORDINARY_USERS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
 /// Returns the ID of `user`'s password with the given number. Number 1 is the initial password.
 pub(super) fn password(user: &str, number: u64) -> String {
@@ -50,32 +50,32 @@ pub(super) fn login_as(user: &str) -> Op {
 }
 
 /// Number of different passwords that one user can have.
-pub(super) const PASSWORDS: u64 = 2;
+pub(super) const PASSWORDS_PER_USER: u64 = 2;
 
 /// The permissions, role assignments and keys that exist when the clients start.
-pub(super) struct Cast {
+pub(super) struct InitialState {
     grants: Vec<(&'static str, Grant)>,
-    roles_of: Vec<(&'static str, &'static str)>,
+    user_roles: Vec<(&'static str, &'static str)>,
     keys: Vec<&'static str>,
     /// Whether auth is enabled from the start.
     pub(super) auth_on: bool,
 }
 
-impl Cast {
-    pub(super) fn draw(rng: &mut Rng) -> Cast {
+impl InitialState {
+    pub(super) fn generate(rng: &mut Rng) -> InitialState {
         let mut grants = Vec::new();
         for role in ROLES {
             for _ in 0..rng.between(0, 2) {
-                grants.push((role, grant(rng)));
+                grants.push((role, random_grant(rng)));
             }
         }
         // At least one user needs a permission, or no call would ever be allowed.
-        let everything = Grant {
+        let alices_grant = Grant {
             kind: GrantKind::Readwrite,
             key: "a".into(),
             range_end: "c".into(),
         };
-        grants.push((ROLES[0], everything));
+        grants.push((ROLES[0], alices_grant));
         let mut roles_of = vec![("boss", "root"), ("alice", ROLES[0])];
         for user in ["alice", "bob", "carol"] {
             for role in ROLES {
@@ -84,9 +84,9 @@ impl Cast {
                 }
             }
         }
-        Cast {
+        InitialState {
             grants,
-            roles_of,
+            user_roles: roles_of,
             keys: KEYS.into_iter().filter(|_| rng.chance(0.5)).collect(),
             auth_on: rng.chance(0.9),
         }
@@ -94,7 +94,7 @@ impl Cast {
 
     /// Returns the set-up steps that create this state.
     pub(super) fn setup(&self) -> Vec<Step> {
-        let mut steps = vec![add("root"), grant_role("root", "root")];
+        let mut steps = vec![add_user("root"), grant_role("root", "root")];
         let role_add = |role: &&str| {
             Step::plain(Op::RoleAdd {
                 role: (*role).into(),
@@ -107,9 +107,9 @@ impl Cast {
                 grant: grant.clone(),
             })
         }));
-        steps.extend(USERS.iter().map(|user| add(user)));
+        steps.extend(USERS.iter().map(|user| add_user(user)));
         steps.extend(
-            self.roles_of
+            self.user_roles
                 .iter()
                 .map(|(user, role)| grant_role(user, role)),
         );
@@ -129,7 +129,7 @@ impl Cast {
 }
 
 /// Returns a permission of a random kind on a random range.
-pub(super) fn grant(rng: &mut Rng) -> Grant {
+pub(super) fn random_grant(rng: &mut Rng) -> Grant {
     let (key, range_end) = *rng.pick(&RANGES).expect("not empty");
     let kinds = [GrantKind::Read, GrantKind::Write, GrantKind::Readwrite];
     Grant {
@@ -139,7 +139,7 @@ pub(super) fn grant(rng: &mut Rng) -> Grant {
     }
 }
 
-fn add(user: &str) -> Step {
+fn add_user(user: &str) -> Step {
     Step::plain(Op::UserAdd {
         user: user.into(),
         password: password(user, 1).into(),

@@ -1,11 +1,13 @@
 //! Generates the main clients of a broad plan: admins that change users and roles, and ordinary clients that log in and
 //! use their token on various members, use another client's token, or send no token.
 
-use super::admin_calls::{AdminCalls, any_password};
-use super::cast::{Cast, ORDINARY};
-use super::data_calls::DataCalls;
-use crate::chance::Rng;
-use crate::plan::{Client, Cluster, Expect, MemberName, Members, Span, Step, When};
+use super::admin_calls::{AdminCallGenerator, any_password};
+use super::cast::{InitialState, ORDINARY_USERS};
+use super::data_calls::DataCallGenerator;
+use crate::plan::{
+    Client, Cluster, MemberRole, MemberSelector, RunExpectations, Span, Step, StepOptions,
+};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Choices for the longest pause between two calls, in milliseconds, from a busy client to an occasional one.
@@ -13,57 +15,81 @@ const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
 
 /// The behaviour of a client that is not an admin.
 #[derive(Clone, Copy, Debug)]
-enum Manner {
+enum ClientBehaviour {
     /// Logs in once and keeps the token.
-    Steady,
+    LogsInOnce,
     /// Logs in again every few calls.
     LogsInOften,
     /// Uses alice's token.
-    Borrows,
+    BorrowsToken,
     /// Sends no token.
     Anonymous,
     /// Makes all of its gets serializable.
-    Local,
+    SerializableReads,
     /// Writes as a user who starts without permissions.
-    Refused,
+    Unauthorised,
 }
 
-const MANNERS: [Manner; 8] = [
-    Manner::Steady,
-    Manner::Steady,
-    Manner::LogsInOften,
-    Manner::LogsInOften,
-    Manner::Borrows,
-    Manner::Anonymous,
-    Manner::Local,
-    Manner::Refused,
+const BEHAVIOURS: [ClientBehaviour; 8] = [
+    ClientBehaviour::LogsInOnce,
+    ClientBehaviour::LogsInOnce,
+    ClientBehaviour::LogsInOften,
+    ClientBehaviour::LogsInOften,
+    ClientBehaviour::BorrowsToken,
+    ClientBehaviour::Anonymous,
+    ClientBehaviour::SerializableReads,
+    ClientBehaviour::Unauthorised,
 ];
 
-pub(super) fn clients(cast: &Cast, cluster: &Cluster, rng: &mut Rng) -> Vec<Client> {
-    let admin_calls = AdminCalls::new(rng);
-    let mut data_calls = DataCalls::new(rng);
+pub(super) fn clients(
+    initial_state: &InitialState,
+    cluster: &Cluster,
+    rng: &mut Rng,
+) -> Vec<Client> {
+    let admin_calls = AdminCallGenerator::new(rng);
+    let mut data_calls = DataCallGenerator::new(rng);
     let calls = (&admin_calls, &mut data_calls);
-    let mut clients = vec![admin("admin", "root", cast, cluster, calls, rng)];
+    let mut clients = vec![admin_client(
+        "admin",
+        "root",
+        initial_state,
+        cluster,
+        calls,
+        rng,
+    )];
     if rng.chance(0.6) {
         let calls = (&admin_calls, &mut data_calls);
-        clients.push(admin("boss", "boss", cast, cluster, calls, rng));
+        clients.push(admin_client(
+            "boss",
+            "boss",
+            initial_state,
+            cluster,
+            calls,
+            rng,
+        ));
     }
     // Alice is in every plan, because other clients use her permissions and her token.
-    clients.push(alice(cluster, &mut data_calls, rng));
+    clients.push(alice_client(cluster, &mut data_calls, rng));
     for number in 1..=rng.between(1, 4) {
-        let manner = *rng.pick(&MANNERS).expect("not empty");
+        let behaviour = *rng.pick(&BEHAVIOURS).expect("not empty");
         let name = format!("client-{number}");
-        clients.push(ordinary(&name, manner, cluster, &mut data_calls, rng));
+        clients.push(ordinary_client(
+            &name,
+            behaviour,
+            cluster,
+            &mut data_calls,
+            rng,
+        ));
     }
     clients
 }
 
 /// Returns the minimum that a run must observe: one successful login if auth starts enabled, and one allowed call.
-pub(super) fn expect(cast: &Cast) -> Expect {
-    Expect {
-        logins_ok: u64::from(cast.auth_on),
+pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
+    RunExpectations {
+        logins_ok: u64::from(initial_state.auth_on),
         allowed: 1,
-        ..Expect::default()
+        ..RunExpectations::default()
     }
 }
 
@@ -75,20 +101,20 @@ fn pause(rng: &mut Rng) -> Span {
 fn step(op: Op, pause: Span) -> Step {
     Step {
         op,
-        when: When {
+        when: StepOptions {
             after_ms: Some(pause),
-            ..When::default()
+            ..StepOptions::default()
         },
     }
 }
 
-fn members(cluster: &Cluster, rng: &mut Rng) -> Members {
+fn random_members(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 6) {
-        1 => Members::Named(MemberName::Leader),
-        2 => Members::Named(MemberName::Follower),
-        3 => Members::Named(MemberName::LastFollower),
-        4 => Members::One(rng.between(1, cluster.members)),
-        _ => Members::Named(MemberName::Any),
+        1 => MemberSelector::Named(MemberRole::Leader),
+        2 => MemberSelector::Named(MemberRole::Follower),
+        3 => MemberSelector::Named(MemberRole::LastFollower),
+        4 => MemberSelector::One(rng.between(1, cluster.members)),
+        _ => MemberSelector::Named(MemberRole::Any),
     }
 }
 
@@ -100,16 +126,16 @@ fn login(user: &str, password: gatehouse_judge::text::Text, pause: Span) -> Step
     step(login, pause)
 }
 
-fn admin(
+fn admin_client(
     name: &str,
     user: &str,
-    cast: &Cast,
+    initial_state: &InitialState,
     cluster: &Cluster,
-    (calls, data): (&AdminCalls, &mut DataCalls),
+    (calls, data): (&AdminCallGenerator, &mut DataCallGenerator),
     rng: &mut Rng,
 ) -> Client {
     let mut steps = Vec::new();
-    if !cast.auth_on && user == "root" {
+    if !initial_state.auth_on && user == "root" {
         steps.push(step(
             Op::AuthEnable {},
             Span {
@@ -125,7 +151,7 @@ fn admin(
     }
     for _ in 0..rng.between(3, 8) {
         let pause = pause(rng);
-        for (at, op) in calls.draw(rng).into_iter().enumerate() {
+        for (at, op) in calls.generate(rng).into_iter().enumerate() {
             // The calls of one action follow each other closely.
             let after = if at == 0 {
                 pause
@@ -143,7 +169,7 @@ fn admin(
             step(data.put(rng), Span::default()),
         ];
         for step in &mut last {
-            step.when.member = Some(Members::Named(MemberName::Any));
+            step.when.member = Some(MemberSelector::Named(MemberRole::Any));
         }
         // Repeat the put, because a response can be lost when its member fails.
         last[1].when.repeat = Some(3);
@@ -151,7 +177,7 @@ fn admin(
     }
     Client {
         name: name.to_owned(),
-        member: members(cluster, rng),
+        member: random_members(cluster, rng),
         retry: user == "root" || rng.chance(0.5),
         copies: None,
         certificate: None,
@@ -159,16 +185,16 @@ fn admin(
     }
 }
 
-fn alice(cluster: &Cluster, calls: &mut DataCalls, rng: &mut Rng) -> Client {
+fn alice_client(cluster: &Cluster, calls: &mut DataCallGenerator, rng: &mut Rng) -> Client {
     let mut first = login("alice", "alice-1".into(), Span { low: 0, high: 200 });
     first.when.label = Some("alice-in".to_owned());
     let mut steps = vec![first];
     for _ in 0..rng.between(4, 10) {
-        steps.push(step(calls.draw(rng), pause(rng)));
+        steps.push(step(calls.generate(rng), pause(rng)));
     }
     Client {
         name: "alice".to_owned(),
-        member: members(cluster, rng),
+        member: random_members(cluster, rng),
         retry: true,
         copies: None,
         certificate: None,
@@ -176,33 +202,36 @@ fn alice(cluster: &Cluster, calls: &mut DataCalls, rng: &mut Rng) -> Client {
     }
 }
 
-fn ordinary(
+fn ordinary_client(
     name: &str,
-    manner: Manner,
+    behaviour: ClientBehaviour,
     cluster: &Cluster,
-    calls: &mut DataCalls,
+    calls: &mut DataCallGenerator,
     rng: &mut Rng,
 ) -> Client {
-    let user = match manner {
-        Manner::Refused => "dave",
-        _ => rng.pick(&ORDINARY).expect("not empty"),
+    let user = match behaviour {
+        ClientBehaviour::Unauthorised => "dave",
+        _ => rng.pick(&ORDINARY_USERS).expect("not empty"),
     };
-    let elsewhere = rng.chance(0.4).then(|| members(cluster, rng));
+    let login_member = rng.chance(0.4).then(|| random_members(cluster, rng));
     let mut steps = Vec::new();
-    if !matches!(manner, Manner::Borrows | Manner::Anonymous) {
+    if !matches!(
+        behaviour,
+        ClientBehaviour::BorrowsToken | ClientBehaviour::Anonymous
+    ) {
         let mut first = login(user, any_password(user, rng), pause(rng));
-        first.when.member = elsewhere;
+        first.when.member = login_member;
         steps.push(first);
     }
     for number in 1..=rng.between(3, 10) {
-        if matches!(manner, Manner::LogsInOften) && number % 3 == 0 {
+        if matches!(behaviour, ClientBehaviour::LogsInOften) && number % 3 == 0 {
             steps.push(login(user, any_password(user, rng), pause(rng)));
         }
-        steps.push(one_call(manner, calls, rng));
+        steps.push(one_call(behaviour, calls, rng));
     }
     Client {
         name: name.to_owned(),
-        member: members(cluster, rng),
+        member: random_members(cluster, rng),
         retry: rng.chance(0.4),
         copies: None,
         certificate: None,
@@ -210,10 +239,10 @@ fn ordinary(
     }
 }
 
-fn one_call(manner: Manner, calls: &mut DataCalls, rng: &mut Rng) -> Step {
-    let op = match manner {
-        Manner::Refused => calls.put(rng),
-        Manner::Local => match calls.draw(rng) {
+fn one_call(behaviour: ClientBehaviour, calls: &mut DataCallGenerator, rng: &mut Rng) -> Step {
+    let op = match behaviour {
+        ClientBehaviour::Unauthorised => calls.put(rng),
+        ClientBehaviour::SerializableReads => match calls.generate(rng) {
             Op::Get {
                 key,
                 range_end,
@@ -232,11 +261,11 @@ fn one_call(manner: Manner, calls: &mut DataCalls, rng: &mut Rng) -> Step {
             },
             other => other,
         },
-        _ => calls.draw(rng),
+        _ => calls.generate(rng),
     };
     let mut step = step(op, pause(rng));
-    step.when.anonymous = matches!(manner, Manner::Anonymous);
-    if matches!(manner, Manner::Borrows) {
+    step.when.anonymous = matches!(behaviour, ClientBehaviour::Anonymous);
+    if matches!(behaviour, ClientBehaviour::BorrowsToken) {
         step.when.use_token_of = Some("alice-in".to_owned());
     }
     if rng.chance(0.1) {

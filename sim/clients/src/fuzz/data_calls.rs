@@ -1,73 +1,73 @@
 //! Generates key-value calls.
 
 use super::cast::{KEYS, RANGES};
-use super::menu::Menu;
-use crate::chance::Rng;
+use super::menu::WeightedChoices;
+use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
 /// The kind of a generated key-value call.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum DataCallKind {
     Put,
     Get,
-    GetLocal,
-    GetOld,
-    GetInParts,
+    SerializableGet,
+    GetAtRevision,
+    StreamedGet,
     Delete,
     Txn,
 }
 
 /// Relative weight of each kind of call.
-const KINDS: [(u64, Kind); 7] = [
-    (6, Kind::Put),
-    (5, Kind::Get),
-    (3, Kind::GetLocal),
-    (1, Kind::GetOld),
-    (1, Kind::GetInParts),
-    (1, Kind::Delete),
-    (3, Kind::Txn),
+const KIND_WEIGHTS: [(u64, DataCallKind); 7] = [
+    (6, DataCallKind::Put),
+    (5, DataCallKind::Get),
+    (3, DataCallKind::SerializableGet),
+    (1, DataCallKind::GetAtRevision),
+    (1, DataCallKind::StreamedGet),
+    (1, DataCallKind::Delete),
+    (3, DataCallKind::Txn),
 ];
 
 /// Maximum nesting depth of transactions, counting the outermost.
 const DEPTH_MAX: u64 = 3;
 
 /// Generates key-value calls from the subset of kinds that one seed has selected.
-pub(super) struct DataCalls {
-    kinds: Menu<Kind>,
-    values: u64,
+pub(super) struct DataCallGenerator {
+    kinds: WeightedChoices<DataCallKind>,
+    value_counter: u64,
 }
 
-impl DataCalls {
-    pub(super) fn new(rng: &mut Rng) -> DataCalls {
-        DataCalls {
-            kinds: Menu::some_of(&KINDS, rng),
-            values: 0,
+impl DataCallGenerator {
+    pub(super) fn new(rng: &mut Rng) -> DataCallGenerator {
+        DataCallGenerator {
+            kinds: WeightedChoices::random_subset(&KIND_WEIGHTS, rng),
+            value_counter: 0,
         }
     }
 
     /// Generates one random call.
-    pub(super) fn draw(&mut self, rng: &mut Rng) -> Op {
-        match self.kinds.draw(rng) {
-            Kind::Put => self.put(rng),
-            Kind::Get => get(rng, false, 0, false),
-            Kind::GetLocal => get(rng, true, 0, false),
-            Kind::GetInParts => get(rng, false, 0, true),
+    pub(super) fn generate(&mut self, rng: &mut Rng) -> Op {
+        match self.kinds.choose(rng) {
+            DataCallKind::Put => self.put(rng),
+            DataCallKind::Get => get(rng, false, 0, false),
+            DataCallKind::SerializableGet => get(rng, true, 0, false),
+            DataCallKind::StreamedGet => get(rng, false, 0, true),
             // The revision may be before the first write, within the history, or in the future.
-            Kind::GetOld => {
+            DataCallKind::GetAtRevision => {
                 let revision = i64::try_from(rng.between(1, 25)).expect("small");
                 get(rng, false, revision, false)
             }
-            Kind::Delete => delete(rng),
-            Kind::Txn => self.txn(rng, DEPTH_MAX),
+            DataCallKind::Delete => delete(rng),
+            DataCallKind::Txn => self.txn(rng, DEPTH_MAX),
         }
     }
 
     /// Generates a put whose value is unique within the plan.
     pub(super) fn put(&mut self, rng: &mut Rng) -> Op {
-        self.values += 1;
+        self.value_counter += 1;
         Op::Put {
             key: key(rng).into(),
-            value: format!("v{}", self.values).into(),
+            value: format!("v{}", self.value_counter).into(),
             prev_kv: rng.chance(0.3),
             lease: 0,
         }
@@ -160,7 +160,7 @@ pub(super) fn plain_put(key: &str, value: &str) -> Op {
 }
 
 /// Returns a serializable read of one key.
-pub(super) fn local_get(key: &str) -> Op {
+pub(super) fn serializable_get(key: &str) -> Op {
     Op::Get {
         key: key.into(),
         range_end: String::new().into(),

@@ -2,12 +2,12 @@
 //! depend on anything other than the clients' own calls.
 
 use super::{Profile, broad_plan};
-use crate::plan::{Cluster, Expect, Plan, Span, Step, Tokens};
+use crate::plan::{Cluster, Plan, RunExpectations, SimpleTokenConfig, Span, Step};
 use gatehouse_judge::record::Op;
 
 /// Factor by which pauses are shortened. A simulated message takes about ten times as long as one on a real local
 /// network.
-const HASTE: u64 = 10;
+const PAUSE_DIVISOR: u64 = 10;
 
 /// Time limit of one plan, in milliseconds. It is many times the usual duration.
 const LIMIT_MS: u64 = 60_000;
@@ -21,7 +21,7 @@ pub fn live_plan(seed: u64) -> Plan {
     plan.faults.clear();
     for_real_members(&mut plan);
     for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
-        hurry(step);
+        shorten_pause(step);
     }
     plan
 }
@@ -33,29 +33,29 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
         members: plan.cluster.members,
         ..Cluster::default()
     };
-    plan.tokens = Tokens::default();
-    plan.expect = Expect::default();
+    plan.tokens = SimpleTokenConfig::default();
+    plan.expect = RunExpectations::default();
     plan.windows.clear();
-    let mut left_out = 0;
-    let mut fit = |step: &mut Step| {
-        let (is_told, has_place) = fit(step);
-        left_out += usize::from(!is_told);
-        has_place
+    let mut omitted = 0;
+    let mut adapt = |step: &mut Step| {
+        let (is_checkable, is_kept) = adapt_step(step);
+        omitted += usize::from(!is_checkable);
+        is_kept
     };
-    plan.setup.retain_mut(&mut fit);
+    plan.setup.retain_mut(&mut adapt);
     for client in &mut plan.clients {
-        client.steps.retain_mut(&mut fit);
+        client.steps.retain_mut(&mut adapt);
     }
     plan.clients.retain(|client| !client.steps.is_empty());
-    left_out
+    omitted
 }
 
 /// Adapts `step` to a real cluster. Returns whether its call is checkable, and whether the step stays in the plan. An
 /// uncheckable step with a label stays as a plain read, because other steps may wait for the label.
-fn fit(step: &mut Step) -> (bool, bool) {
+fn adapt_step(step: &mut Step) -> (bool, bool) {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
-    if is_told(&mut step.op) && step.when.issue.is_none() {
+    if make_checkable(&mut step.op) && step.when.issue.is_none() {
         return (true, true);
     }
     step.when.issue = None;
@@ -73,7 +73,7 @@ fn fit(step: &mut Step) -> (bool, bool) {
 }
 
 /// Removes leases and streaming from `op`. Returns whether its result then depends on the clients' calls alone.
-fn is_told(op: &mut Op) -> bool {
+fn make_checkable(op: &mut Op) -> bool {
     match op {
         op if op.has_options() => false,
         Op::Put { lease, .. } => {
@@ -88,11 +88,11 @@ fn is_told(op: &mut Op) -> bool {
         Op::Txn {
             success, failure, ..
         } => {
-            let mut told = true;
+            let mut all_checkable = true;
             for op in success.iter_mut().chain(failure) {
-                told &= is_told(op);
+                all_checkable &= make_checkable(op);
             }
-            told
+            all_checkable
         }
         // Releases of etcd differ in which users may call AuthStatus.
         Op::AuthStatus {}
@@ -108,11 +108,11 @@ fn is_told(op: &mut Op) -> bool {
     }
 }
 
-fn hurry(step: &mut Step) {
+fn shorten_pause(step: &mut Step) {
     if let Some(pause) = &mut step.when.after_ms {
         *pause = Span {
-            low: pause.low / HASTE,
-            high: pause.high / HASTE,
+            low: pause.low / PAUSE_DIVISOR,
+            high: pause.high / PAUSE_DIVISOR,
         };
     }
 }

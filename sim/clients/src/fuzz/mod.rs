@@ -30,9 +30,11 @@ mod tests;
 pub use live::{for_real_members, live_plan};
 pub use profile::Profile;
 
-use crate::chance::{Purpose, Rng};
-use crate::plan::{Cluster, Expect, Liveness, Network, Plan, Tokens, VERSION};
-use cast::Cast;
+use crate::plan::{
+    Cluster, LivenessCheck, Network, Plan, RunExpectations, SimpleTokenConfig, VERSION,
+};
+use crate::rng::{Rng, RngPurpose};
+use cast::InitialState;
 use encounters::{
     corners, crowd, edges, in_flight, last_moment, locks, options, outdated, races, upkeep,
 };
@@ -40,46 +42,46 @@ use encounters::{
 /// The parts of a plan that each have their own RNG. The numbers must not change, because they determine which plan a
 /// seed produces.
 #[derive(Clone, Copy)]
-enum Part {
+enum PlanPart {
     Shape = 1,
-    Cast = 2,
+    InitialState = 2,
     Clients = 3,
     Faults = 4,
     Windows = 5,
     Leases = 6,
     Watches = 7,
-    Crowd = 8,
+    Burst = 8,
     Length = 9,
-    Signed = 10,
+    Jwt = 10,
     Messages = 11,
     Races = 12,
     Members = 13,
     Comparisons = 14,
-    Upkeep = 15,
-    Edges = 16,
-    LastMoment = 17,
+    Maintenance = 15,
+    PermissionEdges = 16,
+    TokenExpiry = 17,
     InFlight = 18,
     Retention = 19,
     Locks = 20,
     Options = 21,
     V2 = 22,
-    Corners = 23,
+    BoundaryValues = 23,
     Focus = 24,
     Pollers = 25,
     Transports = 26,
     Costs = 40,
 }
 
-fn generator(profile: Profile, seed: u64, part: Part) -> Rng {
-    Rng::new(seed, Purpose::Plan(profile as u64 * 100 + part as u64))
+fn part_rng(profile: Profile, seed: u64, part: PlanPart) -> Rng {
+    Rng::new(seed, RngPurpose::Plan(profile as u64 * 100 + part as u64))
 }
 
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: Profile, seed: u64) -> Plan {
-    let rng = &mut generator(profile, seed, Part::Costs);
-    if costs::is_topic(profile, rng) {
-        let frame = empty(profile, seed, Cluster::default(), Network::default());
-        return costs::plan(frame, liveness(), rng);
+    let rng = &mut part_rng(profile, seed, PlanPart::Costs);
+    if costs::is_cost_plan(profile, rng) {
+        let base_plan = empty_plan(profile, seed, Cluster::default(), Network::default());
+        return costs::plan(base_plan, liveness(), rng);
     }
     let mut plan = plan_without_costs(profile, seed);
     costs::add_moderate(&mut plan, rng);
@@ -93,80 +95,89 @@ fn plan_without_costs(profile: Profile, seed: u64) -> Plan {
     let mut plan = v3_plan(profile, seed);
     transports::vary(
         &mut plan.clients,
-        &mut generator(profile, seed, Part::Transports),
+        &mut part_rng(profile, seed, PlanPart::Transports),
     );
     plan
 }
 
 fn v3_plan(profile: Profile, seed: u64) -> Plan {
-    let rng = &mut generator(profile, seed, Part::Focus);
-    if !rng.chance(FOCUSED) {
+    let rng = &mut part_rng(profile, seed, PlanPart::Focus);
+    if !rng.chance(FOCUSED_SHARE) {
         let mut plan = broad_plan(profile, seed);
         pollers::add(
             &mut plan.clients,
             &plan.cluster,
-            &mut generator(profile, seed, Part::Pollers),
+            &mut part_rng(profile, seed, PlanPart::Pollers),
         );
         return plan;
     }
-    let frame = Plan {
+    let base_plan = Plan {
         liveness: Some(liveness()),
-        ..empty(profile, seed, Cluster::default(), Network::default())
+        ..empty_plan(profile, seed, Cluster::default(), Network::default())
     };
-    focused::plan(profile, frame, rng)
+    focused::plan(profile, base_plan, rng)
 }
 
 /// Fraction of the seeds that produce a focused plan.
-const FOCUSED: f64 = 0.55;
+const FOCUSED_SHARE: f64 = 0.55;
 
 /// Generates a broad plan: many kinds of clients run for about ten seconds, with faults at random times.
 fn broad_plan(profile: Profile, seed: u64) -> Plan {
-    let rng = |part| generator(profile, seed, part);
-    let mut shape = rng(Part::Shape);
+    let rng = |part| part_rng(profile, seed, part);
+    let mut shape = rng(PlanPart::Shape);
     let mut cluster = shape::cluster(profile, &mut shape);
     let mut tokens = shape::tokens(profile, &mut shape);
     let network = shape::network(&mut shape);
-    let cast = Cast::draw(&mut rng(Part::Cast));
-    let mut clients = clients::clients(&cast, &cluster, &mut rng(Part::Clients));
-    let mut setup = cast.setup();
-    leases::add(&mut setup, &mut clients, &mut rng(Part::Leases));
-    shape::prolong(&mut clients, &mut rng(Part::Length));
-    watches::add(&mut clients, &mut rng(Part::Watches));
-    let mut faults = faults::faults(profile, &cluster, &mut rng(Part::Faults));
-    faults::messages::add(&mut faults, &cluster, &mut rng(Part::Messages));
-    let mut windows = shape::windows(&cluster, &mut rng(Part::Windows));
-    crowd::add(&mut clients, &mut windows, &cluster, &mut rng(Part::Crowd));
-    races::add(&mut clients, &mut windows, &mut rng(Part::Races));
-    edges::add(&mut setup, &mut clients, &mut rng(Part::Edges));
+    let initial_state = InitialState::generate(&mut rng(PlanPart::InitialState));
+    let mut clients = clients::clients(&initial_state, &cluster, &mut rng(PlanPart::Clients));
+    let mut setup = initial_state.setup();
+    leases::add(&mut setup, &mut clients, &mut rng(PlanPart::Leases));
+    shape::repeat_steps(&mut clients, &mut rng(PlanPart::Length));
+    watches::add(&mut clients, &mut rng(PlanPart::Watches));
+    let mut faults = faults::faults(profile, &cluster, &mut rng(PlanPart::Faults));
+    faults::messages::add(&mut faults, &cluster, &mut rng(PlanPart::Messages));
+    let mut windows = shape::windows(&cluster, &mut rng(PlanPart::Windows));
+    crowd::add(
+        &mut clients,
+        &mut windows,
+        &cluster,
+        &mut rng(PlanPart::Burst),
+    );
+    races::add(&mut clients, &mut windows, &mut rng(PlanPart::Races));
+    edges::add(
+        &mut setup,
+        &mut clients,
+        &mut rng(PlanPart::PermissionEdges),
+    );
     if profile == Profile::Auth {
-        last_moment::add(&mut clients, &mut tokens, &mut rng(Part::LastMoment));
+        last_moment::add(&mut clients, &mut tokens, &mut rng(PlanPart::TokenExpiry));
     }
     faults::members::add(
         profile,
         &mut cluster,
         (&mut clients, &mut faults),
-        &mut rng(Part::Members),
+        &mut rng(PlanPart::Members),
     );
-    shape::compare(profile, &mut cluster, &mut rng(Part::Comparisons));
-    shape::forget(&mut cluster, &mut rng(Part::Retention));
-    upkeep::add(&mut clients, &cluster, &mut rng(Part::Upkeep));
+    shape::add_corruption_checks(profile, &mut cluster, &mut rng(PlanPart::Comparisons));
+    shape::add_auto_compaction(&mut cluster, &mut rng(PlanPart::Retention));
+    upkeep::add(&mut clients, &cluster, &mut rng(PlanPart::Maintenance));
     in_flight::add(
         &mut clients,
         &mut windows,
         &cluster,
-        &mut rng(Part::InFlight),
+        &mut rng(PlanPart::InFlight),
     );
-    options::add(&mut setup, &mut clients, &mut rng(Part::Options));
-    locks::add(&mut clients, &mut rng(Part::Locks));
-    corners::add(&setup, &mut clients, &mut rng(Part::Corners));
-    let mut expect = clients::expect(&cast);
+    options::add(&mut setup, &mut clients, &mut rng(PlanPart::Options));
+    locks::add(&mut clients, &mut rng(PlanPart::Locks));
+    corners::add(&setup, &mut clients, &mut rng(PlanPart::BoundaryValues));
+    let mut expect = clients::expect(&initial_state);
     if profile == Profile::Jwt {
-        let mut rng = rng(Part::Signed);
+        let mut rng = rng(PlanPart::Jwt);
         let signed = signed::tokens(&cluster, &mut rng);
-        signed::clients(&mut clients, &signed, &cluster, &mut rng);
-        signed::faults(&mut faults, &mut rng);
+        signed::adapt_logins(&mut clients, &signed, &cluster, &mut rng);
+        signed::limit_clock_jumps(&mut faults, &mut rng);
         if signed::loses_only_signer(&signed, &cluster, &faults) {
-            expect = Expect::default();
+            expect = RunExpectations::default();
         }
         cluster.signed_tokens = Some(signed);
     }
@@ -178,12 +189,12 @@ fn broad_plan(profile: Profile, seed: u64) -> Plan {
         clients,
         faults,
         windows,
-        ..empty(profile, seed, cluster, network)
+        ..empty_plan(profile, seed, cluster, network)
     }
 }
 
-fn liveness() -> Liveness {
-    Liveness {
+fn liveness() -> LivenessCheck {
+    LivenessCheck {
         user: "root".to_owned(),
         password: "root-1".to_owned(),
         key: "liveness".to_owned(),
@@ -193,33 +204,33 @@ fn liveness() -> Liveness {
 /// Generates a plan whose clients use only the v2 API.
 fn v2_plan(seed: u64) -> Plan {
     let profile = Profile::V2;
-    let rng = |part| generator(profile, seed, part);
-    let cluster = shape::cluster(profile, &mut rng(Part::Shape));
+    let rng = |part| part_rng(profile, seed, part);
+    let cluster = shape::cluster(profile, &mut rng(PlanPart::Shape));
     let mut values = 0;
-    let (mut setup, mut clients, is_on) = v2::story(&mut values, &mut rng(Part::V2));
-    let mut faults = faults::faults(profile, &cluster, &mut rng(Part::Faults));
-    let mut windows = shape::windows(&cluster, &mut rng(Part::Windows));
-    let story = outdated::Story {
+    let (mut setup, mut clients, auth_enabled) = v2::workload(&mut values, &mut rng(PlanPart::V2));
+    let mut faults = faults::faults(profile, &cluster, &mut rng(PlanPart::Faults));
+    let mut windows = shape::windows(&cluster, &mut rng(PlanPart::Windows));
+    let builder = outdated::V2RaceBuilder {
         setup: &mut setup,
         clients: &mut clients,
         faults: &mut faults,
         windows: &mut windows,
         members: cluster.members,
-        is_on,
+        auth_enabled,
     };
-    story.meet(&mut values, &mut rng(Part::Races));
-    let network = shape::network(&mut rng(Part::Length));
+    builder.add_race(&mut values, &mut rng(PlanPart::Races));
+    let network = shape::network(&mut rng(PlanPart::Length));
     Plan {
         setup,
         clients,
         faults,
         windows,
-        ..empty(profile, seed, cluster, network)
+        ..empty_plan(profile, seed, cluster, network)
     }
 }
 
 /// Returns a plan for `seed` without steps or faults.
-fn empty(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Plan {
+fn empty_plan(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Plan {
     let profile = profile.name();
     Plan {
         version: VERSION,
@@ -230,9 +241,9 @@ fn empty(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Pla
         shows: Vec::new(),
         limit_ms: LIMIT_MS,
         setup: Vec::new(),
-        tokens: Tokens::default(),
+        tokens: SimpleTokenConfig::default(),
         liveness: None,
-        expect: Expect::default(),
+        expect: RunExpectations::default(),
         clients: Vec::new(),
         faults: Vec::new(),
         windows: Vec::new(),

@@ -2,13 +2,13 @@
 //! joining.
 
 use super::cast::{KEYS, login_as};
-use super::data_calls::local_get;
-use crate::chance::Rng;
-use crate::plan::{Client, Cluster, MemberName, Members, Span, Step};
+use super::data_calls::serializable_get;
+use crate::plan::{Client, Cluster, MemberRole, MemberSelector, Span, Step};
+use crate::rng::Rng;
 use gatehouse_judge::record::{HealthProbe, Op, WatchOptions};
 
 /// Fraction of the broad plans that have a poller.
-const SEEDS: f64 = 0.25;
+const SEED_SHARE: f64 = 0.25;
 
 /// Time over which a broad plan's poller spreads its calls, in milliseconds. It equals the period in which faults can
 /// start.
@@ -23,7 +23,7 @@ const PROBES: [HealthProbe; 4] = [
 
 /// For some seeds, adds a client that polls a random machine, which may be a spare.
 pub(super) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
-    if rng.chance(SEEDS) {
+    if rng.chance(SEED_SHARE) {
         let member = rng.between(1, cluster.machines());
         clients.push(poller("poller", member, 24, BROAD_PLAN_MS, rng));
     }
@@ -33,7 +33,7 @@ pub(super) fn add(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
 /// The client logs in at the leader, because `member` may not be running yet.
 pub(super) fn poller(name: &str, member: u64, count: u64, lasts_ms: u64, rng: &mut Rng) -> Client {
     let mut login = Step::plain(login_as(rng.one_of(&["root", "root", "alice"])));
-    login.when.member = Some(Members::Named(MemberName::Leader));
+    login.when.member = Some(MemberSelector::Named(MemberRole::Leader));
     let mut steps = vec![login];
     for _ in 0..count {
         let mut step = Step::plain(local_call(rng));
@@ -49,7 +49,7 @@ pub(super) fn poller(name: &str, member: u64, count: u64, lasts_ms: u64, rng: &m
     Client {
         name: name.to_owned(),
         certificate: None,
-        member: Members::One(member),
+        member: MemberSelector::One(member),
         retry: false,
         copies: None,
         steps,
@@ -58,7 +58,7 @@ pub(super) fn poller(name: &str, member: u64, count: u64, lasts_ms: u64, rng: &m
 
 fn local_call(rng: &mut Rng) -> Op {
     match rng.between(1, 20) {
-        1..=7 => local_get(rng.one_of(&KEYS)),
+        1..=7 => serializable_get(rng.one_of(&KEYS)),
         8..=10 => Op::Status {},
         11..=13 => Op::MemberList {
             serializable: rng.chance(0.8),

@@ -1,8 +1,8 @@
 //! Generates the configuration of a plan: cluster, tokens, network and delay windows.
 
 use super::profile::Profile;
-use crate::chance::Rng;
-use crate::plan::{Client, Cluster, Network, Span, Tokens, Window};
+use crate::plan::{Client, Cluster, DelayWindow, Network, SimpleTokenConfig, Span};
+use crate::rng::Rng;
 use gatehouse::window;
 use gatehouse_judge::record::Retention;
 
@@ -18,7 +18,7 @@ pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
     let (heartbeat_ms, election_ms) = *rng
         .pick(&[(30, 300), (50, 500), (100, 1_000)])
         .expect("not empty");
-    let plain = Cluster::default();
+    let defaults = Cluster::default();
     let short_log = profile == Profile::Disk || rng.chance(0.4);
     let drift_ppm = if rng.chance(0.3) {
         (0..members).map(|_| drift(rng)).collect()
@@ -33,35 +33,35 @@ pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
         snapshot_count: if short_log {
             rng.between(3, 30)
         } else {
-            plain.snapshot_count
+            defaults.snapshot_count
         },
         snapshot_part_bytes: if short_log {
             usize::try_from(rng.between(100, 3_000)).expect("small")
         } else {
-            plain.snapshot_part_bytes
+            defaults.snapshot_part_bytes
         },
-        ..plain
+        ..defaults
     }
 }
 
 /// Fraction of the seeds with corruption checks. Only the `default` and `disk` profiles enable them.
-const COMPARES: f64 = 0.3;
+const CORRUPTION_CHECK_SHARE: f64 = 0.3;
 
 /// For some seeds, makes the members compare their states. The comparisons must find no difference.
-pub(super) fn compare(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
-    if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(COMPARES) {
+pub(super) fn add_corruption_checks(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
+    if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(CORRUPTION_CHECK_SHARE) {
         cluster.compare_ms = rng.between(100, 2_000);
         cluster.compare_at_start = rng.chance(0.4);
     }
 }
 
 /// Fraction of the seeds with automatic compaction.
-const FORGETS: f64 = 0.15;
+const AUTO_COMPACTION_SHARE: f64 = 0.15;
 
 /// For some seeds, enables periodic compaction with a short retention. Retention by revision count is not used, because
 /// it first compacts after five minutes and no generated plan runs that long.
-pub(super) fn forget(cluster: &mut Cluster, rng: &mut Rng) {
-    if rng.chance(FORGETS) {
+pub(super) fn add_auto_compaction(cluster: &mut Cluster, rng: &mut Rng) {
+    if rng.chance(AUTO_COMPACTION_SHARE) {
         cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
     }
 }
@@ -72,24 +72,24 @@ pub(super) fn drift(rng: &mut Rng) -> i64 {
     drift - i64::try_from(DRIFT_PPM_MAX).expect("small")
 }
 
-pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> Tokens {
-    let plain = Tokens::default();
+pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> SimpleTokenConfig {
+    let defaults = SimpleTokenConfig::default();
     let short_lived = rng.chance(if profile == Profile::Disk { 0.1 } else { 0.3 });
     let few = rng.chance(0.15);
-    Tokens {
+    SimpleTokenConfig {
         ttl_ms: if short_lived {
             // The TTL must be at least ten heartbeats, and long enough for a token to stay valid while the hashes of
             // all members are read.
             rng.between(2_000, 6_000)
         } else {
-            plain.ttl_ms
+            defaults.ttl_ms
         },
         per_user_max: if few {
             rng.between(1, 3)
         } else {
-            plain.per_user_max
+            defaults.per_user_max
         },
-        total_max: plain.total_max,
+        total_max: defaults.total_max,
     }
 }
 
@@ -104,38 +104,38 @@ pub(super) fn network(rng: &mut Rng) -> Network {
 }
 
 /// Fraction of the seeds that produce a long plan.
-const LONG: f64 = 0.04;
+const LONG_PLAN_SHARE: f64 = 0.04;
 
 /// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
 /// previous one.
-pub(super) fn prolong(clients: &mut [Client], rng: &mut Rng) {
-    if !rng.chance(LONG) {
+pub(super) fn repeat_steps(clients: &mut [Client], rng: &mut Rng) {
+    if !rng.chance(LONG_PLAN_SHARE) {
         return;
     }
     let times = rng.between(2, 6);
     for client in clients {
-        let mut again = client.steps.clone();
-        for step in &mut again {
+        let mut repeated = client.steps.clone();
+        for step in &mut repeated {
             // Labels must be unique.
             step.when.label = None;
         }
         for _ in 0..times {
-            client.steps.extend(again.iter().cloned());
+            client.steps.extend(repeated.iter().cloned());
         }
     }
 }
 
 /// Selects a random subset of the delay windows. Each adds delays on one member or on all.
-pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<Window> {
+pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
-    for window in window::Window::ALL {
+    for window in window::DelayWindow::ALL {
         if rng.chance(0.75) {
             continue;
         }
         let high = *rng.pick(&[5, 30, 150, 400]).expect("not empty");
         let member = rng.chance(0.4);
         let member = member.then(|| rng.between(1, cluster.members));
-        windows.push(Window {
+        windows.push(DelayWindow {
             name: window.name().to_owned(),
             member,
             ms: Span { low: 0, high },

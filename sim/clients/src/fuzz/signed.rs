@@ -1,8 +1,10 @@
 //! Adapts a generated plan to JWTs: chooses the signing method, the members that handle logins, and the tokens that are
 //! signed outside the cluster.
 
-use crate::chance::Rng;
-use crate::plan::{Client, Cluster, Fault, FaultKind, Issue, Members, SignedTokens, Step};
+use crate::plan::{
+    Client, Cluster, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Step,
+};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Signing methods. The fast ones are listed twice, so that they are chosen more often.
@@ -12,9 +14,9 @@ const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
 /// Bound on most clock jumps, in milliseconds. It is of the same order as the token TTLs.
-const JUMP_MS: i64 = 12_000;
+const JUMP_MS_MAX: i64 = 12_000;
 
-pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
+pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> JwtConfig {
     let method = *rng.pick(&METHODS).expect("not empty");
     let ttl_s = *rng.pick(&TTLS_S).expect("not empty");
     // Member 1 can always sign, so that logins are possible.
@@ -23,7 +25,7 @@ pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
     if method == "HS256" {
         verify_only.clear();
     }
-    SignedTokens {
+    JwtConfig {
         method: method.to_owned(),
         ttl_s,
         verify_only,
@@ -32,26 +34,22 @@ pub(super) fn tokens(cluster: &Cluster, rng: &mut Rng) -> SignedTokens {
 
 /// Returns whether `faults` permanently stop the only member that can issue tokens, after which no login can succeed.
 /// `docs/server.md`: "A member that has only the public key verifies tokens and does not issue them."
-pub(super) fn loses_only_signer(
-    signed: &SignedTokens,
-    cluster: &Cluster,
-    faults: &[Fault],
-) -> bool {
-    let ends_first = |fault: &Fault| match &fault.kind {
+pub(super) fn loses_only_signer(signed: &JwtConfig, cluster: &Cluster, faults: &[Fault]) -> bool {
+    let stops_member_1 = |fault: &Fault| match &fault.kind {
         FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {
-            *member == Members::One(1) && fault.when.for_ms.is_none()
+            *member == MemberSelector::One(1) && fault.when.for_ms.is_none()
         }
         _ => false,
     };
     (2..=cluster.members).all(|member| signed.verify_only.contains(&member))
-        && faults.iter().any(ends_first)
+        && faults.iter().any(stops_member_1)
 }
 
 /// Directs most logins to members that can sign. For clients without `retry`, replaces some logins with externally
 /// signed tokens.
-pub(super) fn clients(
+pub(super) fn adapt_logins(
     clients: &mut [Client],
-    signed: &SignedTokens,
+    signed: &JwtConfig,
     cluster: &Cluster,
     rng: &mut Rng,
 ) {
@@ -64,18 +62,18 @@ pub(super) fn clients(
             };
             if !client.retry && rng.chance(0.4) {
                 let user = user.to_string();
-                issue(step, user, rng);
+                replace_login_with_external_token(step, user, rng);
             } else if !signed.verify_only.is_empty() && (client.retry || rng.chance(0.9)) {
-                step.when.member = Some(Members::Rotate(signers.clone()));
+                step.when.member = Some(MemberSelector::Rotate(signers.clone()));
             }
         }
     }
 }
 
 /// Replaces a login with an AuthStatus call, whose auth revision is used to sign a token outside the cluster.
-fn issue(step: &mut Step, user: String, rng: &mut Rng) {
+fn replace_login_with_external_token(step: &mut Step, user: String, rng: &mut Rng) {
     step.op = Op::AuthStatus {};
-    step.when.issue = Some(Issue {
+    step.when.issue = Some(ExternalJwt {
         user,
         ttl_s: *rng.pick(&TTLS_S).expect("not empty"),
         revision_off: *rng.pick(&[0, 0, 0, 0, 0, 0, -1, 1]).expect("not empty"),
@@ -83,13 +81,13 @@ fn issue(step: &mut Step, user: String, rng: &mut Rng) {
     });
 }
 
-/// Limits most clock jumps to `JUMP_MS`, so that they are comparable to the token TTLs.
-pub(super) fn faults(faults: &mut [Fault], rng: &mut Rng) {
+/// Limits most clock jumps to `JUMP_MS_MAX`, so that they are comparable to the token TTLs.
+pub(super) fn limit_clock_jumps(faults: &mut [Fault], rng: &mut Rng) {
     for fault in faults {
         if let FaultKind::ClockJump { ms, .. } = &mut fault.kind
             && rng.chance(0.8)
         {
-            *ms %= JUMP_MS;
+            *ms %= JUMP_MS_MAX;
         }
     }
 }

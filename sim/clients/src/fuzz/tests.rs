@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
 #[test]
-fn every_plan_makes_sense_and_survives_being_written_and_read() {
+fn generated_plans_are_valid_and_round_trip_through_toml() {
     for profile in Profile::ALL {
         for seed in SEEDS {
             let plan = plan(profile, seed);
@@ -32,14 +32,14 @@ fn only_plans_that_lose_their_only_signer_expect_no_allowed_call() {
 }
 
 #[test]
-fn a_seed_is_one_plan_and_no_two_are_the_same() {
+fn plans_are_deterministic_and_differ_between_seeds() {
     for profile in Profile::ALL {
         let texts: BTreeSet<String> = SEEDS
             .map(|seed| {
-                let mut drawn = plan(profile, seed);
-                assert_eq!(drawn, plan(profile, seed));
-                (drawn.why, drawn.seeds) = Default::default();
-                toml::to_string(&drawn).unwrap()
+                let mut generated = plan(profile, seed);
+                assert_eq!(generated, plan(profile, seed));
+                (generated.why, generated.seeds) = Default::default();
+                toml::to_string(&generated).unwrap()
             })
             .collect();
         assert_eq!(texts.len() as u64, *SEEDS.end());
@@ -47,9 +47,9 @@ fn a_seed_is_one_plan_and_no_two_are_the_same() {
 }
 
 #[test]
-fn some_seeds_have_leases_and_some_have_watches() {
-    let count = |is_meant: fn(&Op) -> bool| {
-        let has_it = |seed: &u64| {
+fn about_a_third_of_broad_plans_have_leases_and_a_third_have_watches() {
+    let count = |matches_op: fn(&Op) -> bool| {
+        let has_op = |seed: &u64| {
             let clients = broad_plan(Profile::Default, *seed).clients;
             // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
             // request options.
@@ -58,9 +58,9 @@ fn some_seeds_have_leases_and_some_have_watches() {
             };
             let others = clients.iter().filter(is_other);
             let mut steps = others.flat_map(|client| &client.steps);
-            steps.any(|step| is_meant(&step.op))
+            steps.any(|step| matches_op(&step.op))
         };
-        SEEDS.filter(has_it).count()
+        SEEDS.filter(has_op).count()
     };
     for count in [
         count(Op::is_about_leases),
@@ -71,7 +71,7 @@ fn some_seeds_have_leases_and_some_have_watches() {
 }
 
 #[test]
-fn nothing_is_set_up_after_auth_is_on() {
+fn setup_has_no_steps_after_auth_enable() {
     for seed in SEEDS {
         let mut setup = plan(Profile::Disk, seed).setup.into_iter();
         let before = setup.position(|step| step.op == Op::AuthEnable {});
@@ -84,14 +84,14 @@ fn nothing_is_set_up_after_auth_is_on() {
 }
 
 #[test]
-fn every_kind_of_fault_is_drawn_by_some_seed() {
+fn every_fault_kind_is_generated_by_some_seed() {
     let kinds_of = |profile| -> BTreeSet<String> {
         SEEDS
             .flat_map(|seed| broad_plan(profile, seed).faults)
             .map(|fault| kind(&fault.kind))
             .collect()
     };
-    let of_disks = [
+    let disk_profile_kinds = [
         "kill",
         "power-cut",
         "disk-error",
@@ -105,7 +105,7 @@ fn every_kind_of_fault_is_drawn_by_some_seed() {
         "join",
     ];
     let disk = kinds_of(Profile::Disk);
-    assert_eq!(disk, of_disks.map(str::to_owned).into());
+    assert_eq!(disk, disk_profile_kinds.map(str::to_owned).into());
     let all = kinds_of(Profile::Default);
     // `restart`, `resume` and `heal` are not generated, because they only end other faults.
     assert_eq!(all.len(), 19, "{all:?}");
@@ -117,10 +117,10 @@ fn kind(kind: &FaultKind) -> String {
 }
 
 #[test]
-fn plans_about_costs_are_healthy_unless_they_have_faults() {
+fn cost_plans_without_faults_are_healthy() {
     let is_about_costs = |seed: &u64| {
-        let rng = &mut generator(Profile::Default, *seed, Part::Costs);
-        costs::is_topic(Profile::Default, rng)
+        let rng = &mut part_rng(Profile::Default, *seed, PlanPart::Costs);
+        costs::is_cost_plan(Profile::Default, rng)
     };
     let seeds = SEEDS.filter(is_about_costs);
     let plans = seeds.map(|seed| plan(Profile::Default, seed));

@@ -1,13 +1,13 @@
 //! Varies how the steps of a generated plan are sent: through the JSON gateway, or as several concurrent calls.
 
-use crate::chance::Rng;
 use crate::plan::Client;
+use crate::rng::Rng;
 
 /// Fraction of the plans that use the JSON gateway, and independently the fraction that use concurrent calls.
-const SEEDS: f64 = 0.15;
+const SEED_SHARE: f64 = 0.15;
 
 pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
-    let (uses_json, pipelines) = (rng.chance(SEEDS), rng.chance(SEEDS));
+    let (uses_json, pipelines) = (rng.chance(SEED_SHARE), rng.chance(SEED_SHARE));
     for client in clients {
         for step in &mut client.steps {
             if uses_json && step.has_json_form() && client.certificate.is_none() && rng.chance(0.4)

@@ -24,45 +24,45 @@ const LOCAL_ROUND_TRIP_MS: u64 = 100;
 /// An estimate of the bytes and rows that a cluster must process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Work {
+pub struct WorkEstimate {
     /// Bytes sent from the leader to each follower.
     pub bytes: u64,
     /// Number of rows that each member writes.
     pub rows: u64,
 }
 
-impl Work {
-    fn of(op: &Op) -> Work {
+impl WorkEstimate {
+    fn of(op: &Op) -> WorkEstimate {
         let (bytes, rows) = match op {
             Op::Put { key, value, .. } => (key.len() + value.len(), 1),
             Op::Txn {
                 success, failure, ..
             } => {
-                let inner = success.iter().chain(failure).map(Work::of);
-                return inner.fold(Work::default(), Work::plus);
+                let inner = success.iter().chain(failure).map(WorkEstimate::of);
+                return inner.fold(WorkEstimate::default(), WorkEstimate::plus);
             }
             _ => (0, 1),
         };
         let bytes = bytes as u64 + ENTRY_OVERHEAD_BYTES;
-        Work { bytes, rows }
+        WorkEstimate { bytes, rows }
     }
 
-    fn plus(self, other: Work) -> Work {
-        Work {
+    fn plus(self, other: WorkEstimate) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes + other.bytes,
             rows: self.rows + other.rows,
         }
     }
 
-    fn times(self, count: u64) -> Work {
-        Work {
+    fn times(self, count: u64) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes * count,
             rows: self.rows * count,
         }
     }
 
-    fn max(self, other: Work) -> Work {
-        Work {
+    fn max(self, other: WorkEstimate) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes.max(other.bytes),
             rows: self.rows.max(other.rows),
         }
@@ -93,24 +93,25 @@ impl Plan {
     }
 
     /// Returns the total work of the set-up and all clients.
-    pub fn total_work(&self) -> Work {
+    pub fn total_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
             client.steps.iter().map(move |step| (step, copies))
         });
         let steps = self.setup.iter().map(|step| (step, 1)).chain(clients);
-        let work = steps.map(|(step, copies)| Work::of(&step.op).times(step.times() * copies));
-        work.fold(Work::default(), Work::plus)
+        let work =
+            steps.map(|(step, copies)| WorkEstimate::of(&step.op).times(step.times() * copies));
+        work.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
     /// Returns the time that a link needs to transfer `work`, in milliseconds.
-    pub fn transfer_ms(&self, work: Work) -> u64 {
+    pub fn transfer_ms(&self, work: WorkEstimate) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
     }
 
     /// Returns the time that the slowest member needs to apply `work`, in milliseconds.
-    pub fn apply_ms(&self, work: Work) -> u64 {
+    pub fn apply_ms(&self, work: WorkEstimate) -> u64 {
         let row_us = self.cluster.row_us.map_or(0, |span| span.high);
         (work.rows * row_us).div_ceil(1_000)
     }
@@ -120,8 +121,8 @@ impl Plan {
     pub fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, and runs a compaction step of twice that size.
         let rows = 3 * self.peak_work().rows + SWEEP_STEP_ROWS;
-        let turn = self.apply_ms(Work { bytes: 0, rows }) + 2 * self.sync_ms();
-        5 * self.round_trip_ms() + 2 * turn
+        let iteration_ms = self.apply_ms(WorkEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
+        5 * self.round_trip_ms() + 2 * iteration_ms
     }
 
     /// Returns whether the cluster must keep its leader and serve every call. This holds if the plan has no faults, the
@@ -138,24 +139,24 @@ impl Plan {
             .bandwidth_kbit
             .is_none_or(|kbit| kbit * cluster.heartbeat_ms >= BITS_PER_HEARTBEAT_MIN);
         let clients = self.clients.iter().flat_map(|client| &client.steps);
-        let is_judged = |step: &Step| {
+        let is_checkable = |step: &Step| {
             has_known_cost(&step.op) && step.when.timeout_ms >= Some(self.request_timeout_ms())
         };
         is_undisturbed
             && carries_heartbeats
-            && self.setup.iter().chain(clients).all(is_judged)
+            && self.setup.iter().chain(clients).all(is_checkable)
             && cluster.election_ms >= self.suitable_election_ms()
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
     /// Returns the largest amount of work that can be in flight at once.
-    fn peak_work(&self) -> Work {
+    fn peak_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().map(|client| {
-            let steps = client.steps.iter().map(|step| Work::of(&step.op));
-            let largest = steps.fold(Work::default(), Work::max);
+            let steps = client.steps.iter().map(|step| WorkEstimate::of(&step.op));
+            let largest = steps.fold(WorkEstimate::default(), WorkEstimate::max);
             largest.times(client.copies.unwrap_or(1))
         });
-        clients.fold(Work::default(), Work::plus)
+        clients.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
     /// Returns an upper estimate of the duration of a call at a follower, in milliseconds. The call's data crosses a
@@ -167,7 +168,7 @@ impl Plan {
     }
 }
 
-/// Returns whether [`Work::of`] is an upper estimate for `op`, and the call waits only for the cluster's own work.
+/// Returns whether [`WorkEstimate::of`] is an upper estimate for `op`, and the call waits only for the cluster's own work.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

@@ -1,7 +1,7 @@
 //! The faults of a plan: their kind, target, start and duration.
 
 use super::split::split;
-use super::{Members, Span};
+use super::{MemberSelector, Span};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// A fault that a plan injects.
@@ -43,12 +43,12 @@ pub enum FaultKind {
     /// Cuts a member's power. Data that was not synced may be lost or torn. The member restarts after `for_ms`.
     Kill {
         /// The member that loses power.
-        member: Members,
+        member: MemberSelector,
     },
     /// Restarts a member, whether or not it was killed before.
     Restart {
         /// The member to restart.
-        member: Members,
+        member: MemberSelector,
         /// Server version to install before the restart. A member is never downgraded.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<String>,
@@ -61,12 +61,12 @@ pub enum FaultKind {
     /// Pauses a member, leaving its connections open. The member resumes after `for_ms`.
     Pause {
         /// The member to pause.
-        member: Members,
+        member: MemberSelector,
     },
     /// Resumes a paused member.
     Resume {
         /// The member to resume.
-        member: Members,
+        member: MemberSelector,
     },
     /// Cuts the links between two groups of members. Clients can still reach both groups.
     Partition {
@@ -81,7 +81,7 @@ pub enum FaultKind {
     /// Cuts a member off from its peers, so that it lags. Clients can still reach it.
     CutOff {
         /// The member to cut off.
-        member: Members,
+        member: MemberSelector,
         /// The directions in which messages are blocked. With `OneWay`, the member receives nothing, but its own
         /// messages arrive.
         #[serde(default, skip_serializing_if = "Direction::is_both")]
@@ -92,12 +92,12 @@ pub enum FaultKind {
     /// truncated.
     CutPeers {
         /// The member to cut off.
-        member: Members,
+        member: MemberSelector,
     },
     /// Cuts a member off from both its peers and all clients.
     Isolate {
         /// The member to isolate.
-        member: Members,
+        member: MemberSelector,
     },
     /// Changes the latency of all messages.
     Latency {
@@ -125,20 +125,20 @@ pub enum FaultKind {
     /// one member forwards to another.
     Messages {
         /// The fractions of messages to drop, duplicate and delay.
-        fates: MessageFates,
+        fates: MessageFaultRates,
     },
     /// Makes a member's clock run fast or slow, which affects its raft ticks and token lifetimes. Overrides the
     /// member's `cluster.drift_ppm`.
     ClockDrift {
         /// The member whose clock drifts.
-        member: Members,
+        member: MemberSelector,
         /// The drift in parts per million. A positive value makes the clock fast.
         ppm: i64,
     },
     /// Sets a member's wall clock forward or back. The clock's rate does not change.
     ClockJump {
         /// The member whose wall clock jumps.
-        member: Members,
+        member: MemberSelector,
         /// Offset from the true time, in milliseconds. A negative value sets the clock back.
         ms: i64,
     },
@@ -146,7 +146,7 @@ pub enum FaultKind {
     /// The member restarts `for_ms` later.
     PowerCut {
         /// The member that loses power.
-        member: Members,
+        member: MemberSelector,
         /// Number of reads, writes and syncs before the power is cut.
         operations: Span,
     },
@@ -154,7 +154,7 @@ pub enum FaultKind {
     /// restarts from the damaged disk after `for_ms`.
     DiskRot {
         /// The member whose disk is corrupted.
-        member: Members,
+        member: MemberSelector,
         /// Number of bytes to corrupt. All of them are in allocated blocks.
         #[serde(default = "one", skip_serializing_if = "is_one")]
         bytes: u64,
@@ -166,13 +166,13 @@ pub enum FaultKind {
     /// its old identity. Its peers still know it, and the member must detect that.
     DiskLoss {
         /// The member whose disk is erased.
-        member: Members,
+        member: MemberSelector,
     },
     /// Makes a member's disk operations fail with an I/O error. When the fault ends, a member that stopped because of
     /// it restarts.
     DiskError {
         /// The member whose disk fails.
-        member: Members,
+        member: MemberSelector,
         /// The kind of operation that fails.
         operation: DiskOperation,
         /// Number of operations that fail. By default, all fail until the fault ends.
@@ -183,19 +183,19 @@ pub enum FaultKind {
     /// is lifted, and a member that stopped because of it restarts.
     DiskFull {
         /// The member whose disk is full.
-        member: Members,
+        member: MemberSelector,
         /// Remaining free space in bytes. Space is allocated in blocks of 4096 bytes.
         room: Span,
     },
     /// Stalls a member's disk, so that nothing becomes durable.
     DiskStall {
         /// The member whose disk stalls.
-        member: Members,
+        member: MemberSelector,
     },
     /// Makes every sync on a member's disk slow.
     DiskSlow {
         /// The member whose disk is slow.
-        member: Members,
+        member: MemberSelector,
         /// Duration of one sync, in milliseconds.
         ms: Span,
     },
@@ -206,7 +206,7 @@ pub enum FaultKind {
 /// The fractions of messages that are dropped, duplicated or delayed. Each is from 0 to 0.9.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct MessageFates {
+pub struct MessageFaultRates {
     /// Fraction of messages that never arrive.
     #[serde(default)]
     pub lost: f64,
@@ -289,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_of_fields_is_complete() {
+    fn time_fields_lists_every_field_of_fault_time() {
         let time = FaultTime {
             at_ms: Span { low: 1, high: 2 },
             wait_for: Some("a".into()),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_survives_being_written_and_read() {
+    fn faults_round_trip_through_toml() {
         for text in [
             "kind = \"partition\"\na = [1]\nb = [2, 3]\ndirection = \"one-way\"\nat_ms = [5, 9]\nfor_ms = 70\n",
             "kind = \"power-cut\"\nmember = \"leader\"\noperations = [0, 40]\nfor_ms = 70\n",

@@ -8,27 +8,29 @@
 mod check;
 mod cost;
 mod fault;
-mod nearest;
+mod jwt;
 mod read;
 pub mod scenarios;
-mod signed_tokens;
 mod split;
 mod step;
+mod suggestions;
 mod write;
 
 pub use check::{MEMBERS_MAX, PlanError};
-pub use cost::Work;
-pub use fault::{Direction, DiskOperation, Fault, FaultKind, FaultTime, MessageFates};
-pub use nearest::{bug_names, no_such_bug};
+pub use cost::WorkEstimate;
+pub use fault::{Direction, DiskOperation, Fault, FaultKind, FaultTime, MessageFaultRates};
+pub use jwt::{ExternalJwt, JwtConfig};
 pub use read::{ReadError, read};
-pub use signed_tokens::{Issue, SignedTokens};
-pub use step::{DEFAULT_SESSION, Expected, Step, TIMEOUT_MS, When};
+pub use step::{DEFAULT_SESSION, ExpectedOutcome, Step, StepOptions, TIMEOUT_MS};
+pub use suggestions::{bug_names, no_such_bug};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
 use gatehouse_judge::record::{Retention, SignedRules, TokenRules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+pub use crate::deprecated::plan::*;
 
 /// Version of the plan format that this build reads and writes.
 pub const VERSION: u32 = 1;
@@ -52,7 +54,7 @@ pub struct Plan {
     pub bug: Option<String>,
     /// The planted bugs that this plan was written to expose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shows: Vec<Shown>,
+    pub shows: Vec<ShownBug>,
     /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
@@ -64,16 +66,16 @@ pub struct Plan {
     pub cluster: Cluster,
     /// TTL and limits of simple tokens.
     #[serde(default)]
-    pub tokens: Tokens,
+    pub tokens: SimpleTokenConfig,
     /// Latency, loss and bandwidth of the network.
     #[serde(default)]
     pub network: Network,
     /// The user with which the liveness check verifies, at the end of the run, that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub liveness: Option<Liveness>,
+    pub liveness: Option<LivenessCheck>,
     /// The minimum that the run must observe in order to count.
     #[serde(default)]
-    pub expect: Expect,
+    pub expect: RunExpectations,
     /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<Client>,
@@ -82,7 +84,7 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The delay windows in which the run adds delays.
     #[serde(default, rename = "window", skip_serializing_if = "Vec::is_empty")]
-    pub windows: Vec<Window>,
+    pub windows: Vec<DelayWindow>,
 }
 
 fn default_limit_ms() -> u64 {
@@ -148,7 +150,7 @@ pub struct Cluster {
     pub retention: Option<Retention>,
     /// JWT settings. If set, logins return JWTs instead of simple tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub signed_tokens: Option<SignedTokens>,
+    pub signed_tokens: Option<JwtConfig>,
 }
 
 #[expect(
@@ -191,8 +193,8 @@ impl Default for Cluster {
 
 /// A planted bug that a plan is expected to expose. Written as the bug's slug, or as `{ bug = "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ShownForm", into = "ShownForm")]
-pub struct Shown {
+#[serde(from = "ShownBugRepr", into = "ShownBugRepr")]
+pub struct ShownBug {
     /// Slug of the planted bug.
     pub bug: String,
     /// Names of clients. On the first pinned seed, the first call named in the verdict must belong to one of them. If
@@ -205,37 +207,37 @@ pub struct Shown {
     untagged,
     expecting = "expected a planted bug's slug or { bug = \"slug\", by = [\"client\"] }"
 )]
-enum ShownForm {
+enum ShownBugRepr {
     Slug(String),
-    By(ShownBy),
+    By(ShownBugTable),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ShownBy {
+struct ShownBugTable {
     bug: String,
     by: Vec<String>,
 }
 
-impl From<ShownForm> for Shown {
-    fn from(form: ShownForm) -> Shown {
+impl From<ShownBugRepr> for ShownBug {
+    fn from(form: ShownBugRepr) -> ShownBug {
         match form {
-            ShownForm::Slug(bug) => Shown {
+            ShownBugRepr::Slug(bug) => ShownBug {
                 bug,
                 by: Vec::new(),
             },
-            ShownForm::By(ShownBy { bug, by }) => Shown { bug, by },
+            ShownBugRepr::By(ShownBugTable { bug, by }) => ShownBug { bug, by },
         }
     }
 }
 
-impl From<Shown> for ShownForm {
-    fn from(shown: Shown) -> ShownForm {
-        let Shown { bug, by } = shown;
+impl From<ShownBug> for ShownBugRepr {
+    fn from(shown: ShownBug) -> ShownBugRepr {
+        let ShownBug { bug, by } = shown;
         if by.is_empty() {
-            ShownForm::Slug(bug)
+            ShownBugRepr::Slug(bug)
         } else {
-            ShownForm::By(ShownBy { bug, by })
+            ShownBugRepr::By(ShownBugTable { bug, by })
         }
     }
 }
@@ -243,7 +245,7 @@ impl From<Shown> for ShownForm {
 /// TTL and limits of simple tokens. All members use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Tokens {
+pub struct SimpleTokenConfig {
     /// Token lifetime after its last use, in milliseconds on the member's own clock.
     pub ttl_ms: u64,
     /// Maximum number of live tokens per user.
@@ -252,15 +254,15 @@ pub struct Tokens {
     pub total_max: u64,
 }
 
-impl Default for Tokens {
-    fn default() -> Tokens {
+impl Default for SimpleTokenConfig {
+    fn default() -> SimpleTokenConfig {
         let TokenRules {
             ttl_ms,
             per_user_max,
             total_max,
             drift_ppm: _,
         } = TokenRules::default();
-        Tokens {
+        SimpleTokenConfig {
             ttl_ms,
             per_user_max,
             total_max,
@@ -294,7 +296,7 @@ impl Default for Network {
 /// The user and key of the liveness check, which logs in and writes on every member after the faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Liveness {
+pub struct LivenessCheck {
     /// The user to log in as. Must have the role `root`, because the check also reads the members' hashes.
     pub user: String,
     /// ID of the user's password at the end of the plan.
@@ -319,7 +321,7 @@ pub struct Client {
     pub certificate: Option<String>,
     /// The member or members to which the client sends its calls.
     #[serde(default)]
-    pub member: Members,
+    pub member: MemberSelector,
     /// Whether the client retries as etcd's documentation advises. It then retries reads and logins on another member
     /// when one is unavailable, any call that was certainly not executed, and, after a new login, any call whose token
     /// was rejected. Each retry is a separate call in the history.
@@ -353,16 +355,16 @@ impl Plan {
     /// Returns the JWT settings that the checker needs, or `None` if the plan uses simple tokens.
     pub fn signed_rules(&self) -> Option<SignedRules> {
         let signed = self.cluster.signed_tokens.as_ref();
-        signed.map(SignedTokens::rules)
+        signed.map(JwtConfig::rules)
     }
 
     /// Returns the simple-token settings that the checker needs, including the largest clock drift in the plan.
     pub fn token_rules(&self) -> TokenRules {
-        let turned = self.faults.iter().filter_map(|fault| match &fault.kind {
+        let fault_drifts = self.faults.iter().filter_map(|fault| match &fault.kind {
             FaultKind::ClockDrift { ppm, .. } => Some(ppm),
             _ => None,
         });
-        let drifts = self.cluster.drift_ppm.iter().chain(turned);
+        let drifts = self.cluster.drift_ppm.iter().chain(fault_drifts);
         TokenRules {
             ttl_ms: self.tokens.ttl_ms,
             per_user_max: self.tokens.per_user_max,
@@ -410,25 +412,25 @@ impl Client {
     untagged,
     expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\" or \"last-follower\""
 )]
-pub enum Members {
+pub enum MemberSelector {
     /// The member with this number.
     One(u64),
     /// The listed members, round-robin.
     Rotate(Vec<u64>),
     /// A member chosen by its role at the time of the call or fault.
-    Named(MemberName),
+    Named(MemberRole),
 }
 
-impl Default for Members {
-    fn default() -> Members {
-        Members::Named(MemberName::Any)
+impl Default for MemberSelector {
+    fn default() -> MemberSelector {
+        MemberSelector::Named(MemberRole::Any)
     }
 }
 
 /// Selects a member by its role at the time of a call or fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberName {
+pub enum MemberRole {
     /// Any member, chosen at random each time.
     Any,
     /// The member that most recently became leader.
@@ -443,8 +445,8 @@ pub enum MemberName {
 /// stop when the clients have finished.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Window {
-    /// Name of the delay window, as returned by `gatehouse::window::Window::name`.
+pub struct DelayWindow {
+    /// Name of the delay window, as returned by `gatehouse::window::DelayWindow::name`.
     pub name: String,
     /// The only member on which to add the delay. The default is all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -473,7 +475,7 @@ fn is_always(chance: &f64) -> bool {
 /// `max_gap_ms` is different: it is an expectation of the scenario itself, which `--general` disables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Expect {
+pub struct RunExpectations {
     /// Minimum number of successful logins.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_ok: u64,
@@ -505,7 +507,7 @@ fn is_zero(count: &u64) -> bool {
 
 /// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SpanForm", into = "SpanForm")]
+#[serde(from = "SpanRepr", into = "SpanRepr")]
 pub struct Span {
     /// Lowest possible value.
     pub low: u64,
@@ -515,29 +517,29 @@ pub struct Span {
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a number or [lowest, highest]")]
-enum SpanForm {
+enum SpanRepr {
     Exact(u64),
     Between([u64; 2]),
 }
 
-impl From<SpanForm> for Span {
-    fn from(form: SpanForm) -> Span {
+impl From<SpanRepr> for Span {
+    fn from(form: SpanRepr) -> Span {
         match form {
-            SpanForm::Exact(exact) => Span {
+            SpanRepr::Exact(exact) => Span {
                 low: exact,
                 high: exact,
             },
-            SpanForm::Between([low, high]) => Span { low, high },
+            SpanRepr::Between([low, high]) => Span { low, high },
         }
     }
 }
 
-impl From<Span> for SpanForm {
-    fn from(span: Span) -> SpanForm {
+impl From<Span> for SpanRepr {
+    fn from(span: Span) -> SpanRepr {
         if span.low == span.high {
-            SpanForm::Exact(span.low)
+            SpanRepr::Exact(span.low)
         } else {
-            SpanForm::Between([span.low, span.high])
+            SpanRepr::Between([span.low, span.high])
         }
     }
 }

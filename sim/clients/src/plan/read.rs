@@ -50,14 +50,14 @@ pub enum ReadError {
 /// # Errors
 /// Returns an error if the file cannot be read, is too large, does not parse, or holds an invalid plan.
 pub fn read(path: &Path) -> Result<Plan, ReadError> {
-    plan(path, &text_of(path)?)
+    parse(path, &read_text(path)?)
 }
 
 /// Reads the file at `path` as text.
 ///
 /// # Errors
 /// Returns [`ReadError::Io`] if reading fails, or [`ReadError::TooLarge`] if the file exceeds the size limit.
-pub(super) fn text_of(path: &Path) -> Result<String, ReadError> {
+pub(super) fn read_text(path: &Path) -> Result<String, ReadError> {
     let io = |cause| ReadError::Io {
         path: path.to_owned(),
         cause,
@@ -87,7 +87,7 @@ pub(super) fn text_of(path: &Path) -> Result<String, ReadError> {
 ///
 /// # Errors
 /// Returns [`ReadError::Toml`] if `text` does not parse, or [`ReadError::Plan`] if the plan is invalid.
-pub(super) fn plan(path: &Path, text: &str) -> Result<Plan, ReadError> {
+pub(super) fn parse(path: &Path, text: &str) -> Result<Plan, ReadError> {
     let plan: Plan = toml::from_str(text).map_err(|cause| ReadError::Toml {
         path: path.to_owned(),
         cause: Box::new(cause),

@@ -1,7 +1,7 @@
 //! Finds scenarios: in named files, in the `scenarios/` directory or, if that has none, among those built into the
 //! program.
 
-use super::nearest::nearest;
+use super::suggestions::nearest;
 use super::{Plan, ReadError, read};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,7 @@ pub fn directory() -> PathBuf {
 /// # Errors
 /// Returns an error if a file cannot be loaded, or if there are no scenarios at all.
 pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
-    within(directory(), BUILT_IN)
+    load_directory(directory(), BUILT_IN)
 }
 
 /// Returns the plans that found real bugs, from `scenarios/found`, sorted by file name.
@@ -89,22 +89,25 @@ pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
 /// # Errors
 /// Fails in the same cases as [`all`].
 pub fn found() -> Result<Vec<Scenario>, ScenarioError> {
-    within(directory().join("found"), BUILT_IN_FOUND)
+    load_directory(directory().join("found"), BUILT_IN_FOUND)
 }
 
-fn within(path: PathBuf, built_in: &[(&str, &str)]) -> Result<Vec<Scenario>, ScenarioError> {
-    let files = match listed(&path) {
+fn load_directory(
+    path: PathBuf,
+    built_in: &[(&str, &str)],
+) -> Result<Vec<Scenario>, ScenarioError> {
+    let files = match scenario_files(&path) {
         Ok(files) if !files.is_empty() => files,
-        _ if !built_in.is_empty() => return built_in.iter().map(part_of_program).collect(),
+        _ if !built_in.is_empty() => return built_in.iter().map(parse_built_in).collect(),
         Ok(_) => return Err(ScenarioError::Empty { path }),
         Err(error) => return Err(error),
     };
     from_files(&files)
 }
 
-fn part_of_program((name, text): &(&str, &str)) -> Result<Scenario, ScenarioError> {
+fn parse_built_in((name, text): &(&str, &str)) -> Result<Scenario, ScenarioError> {
     let file = PathBuf::from(name);
-    let plan = Arc::new(read::plan(&file, text)?);
+    let plan = Arc::new(read::parse(&file, text)?);
     Ok(Scenario { file, plan })
 }
 
@@ -117,7 +120,7 @@ pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
         let owned = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
         return Ok(BUILT_IN.iter().map(owned).collect());
     }
-    let text = |Scenario { file, plan }| Ok((plan.name.clone(), read::text_of(&file)?));
+    let text = |Scenario { file, plan }| Ok((plan.name.clone(), read::read_text(&file)?));
     all()?.into_iter().map(text).collect()
 }
 
@@ -133,15 +136,15 @@ pub fn text_of(name: &str) -> Option<String> {
         return None;
     }
     let file = format!("{name}.toml");
-    let places = [directory(), directory().join("found")];
-    let texts = places
+    let directories = [directory(), directory().join("found")];
+    let texts = directories
         .iter()
-        .map(|place| std::fs::read_to_string(place.join(&file)));
+        .map(|folder| std::fs::read_to_string(folder.join(&file)));
     texts.flatten().next()
 }
 
 /// Returns the scenario files in the directory `path`, sorted by name.
-fn listed(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
+fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {
         path: path.to_owned(),
         cause,
@@ -189,7 +192,7 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
         return from_file(&in_directory);
     }
     if let Some(own) = BUILT_IN.iter().find(|(name, _)| Path::new(name) == file) {
-        return part_of_program(own);
+        return parse_built_in(own);
     }
     if !is_missing {
         return Err(cause.into());

@@ -15,7 +15,7 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
-    deserializer.deserialize_map(Split {
+    deserializer.deserialize_map(SplitVisitor {
         own,
         types: PhantomData,
     })
@@ -23,12 +23,12 @@ where
 
 /// The visitor behind `split`. It does all the work inside `visit_map`, because only errors raised there get the
 /// table's line number.
-struct Split<Own, Rest> {
+struct SplitVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,
 }
 
-impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for Split<Own, Rest> {
+impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for SplitVisitor<Own, Rest> {
     type Value = (Own, Rest);
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

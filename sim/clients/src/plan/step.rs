@@ -1,7 +1,7 @@
 //! A step of a client: an operation, with its timing, target member and token.
 
 use super::split::split;
-use super::{Issue, Members, Span};
+use super::{ExternalJwt, MemberSelector, Span};
 use gatehouse::platform::UNSENT;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{Op, Outcome};
@@ -21,13 +21,13 @@ pub struct Step {
     pub op: Op,
     /// The step's timing, target member, token and other options.
     #[serde(flatten)]
-    pub when: When,
+    pub when: StepOptions,
 }
 
 /// The options of a step: its timing, target member, token and expected outcome.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct When {
+pub struct StepOptions {
     /// Pause before the call, in milliseconds. It starts after any wait for a label.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_ms: Option<Span>,
@@ -42,7 +42,7 @@ pub struct When {
     pub wait_for_start: Option<String>,
     /// The member to send this step to. Overrides the client's `member`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub member: Option<Members>,
+    pub member: Option<MemberSelector>,
     /// Name of the client's session to use. A login stores its token in the session, and any other step sends the
     /// session's token.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,11 +62,11 @@ pub struct When {
     pub timeout_ms: Option<u64>,
     /// The outcome that the scenario expects. An unknown outcome satisfies any expectation.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub expect: Option<Expected>,
+    pub expect: Option<ExpectedOutcome>,
     /// For an `auth-status` step: a JWT to sign outside the cluster with the returned auth revision. The token is used
     /// as if the step were a login.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub issue: Option<Issue>,
+    pub issue: Option<ExternalJwt>,
     /// Number of copies of the call to send concurrently over one connection. Keep-alives share one stream, and lease
     /// calls use consecutive lease IDs.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,8 +80,8 @@ pub struct When {
     pub json: bool,
 }
 
-/// Field names of [`When`]. A test checks that the list is complete.
-const WHEN_FIELDS: [&str; 15] = [
+/// Field names of [`StepOptions`]. A test checks that the list is complete.
+const OPTION_FIELDS: [&str; 15] = [
     "after_ms",
     "label",
     "wait_for",
@@ -102,7 +102,7 @@ const WHEN_FIELDS: [&str; 15] = [
 /// The outcome that a scenario expects of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Expected {
+pub enum ExpectedOutcome {
     /// The call succeeds.
     Ok,
     /// The call is rejected, for any reason.
@@ -115,15 +115,15 @@ pub enum Expected {
     Unavailable,
 }
 
-impl Expected {
+impl ExpectedOutcome {
     /// Returns the name used in plan files.
     pub fn name(self) -> &'static str {
         match self {
-            Expected::Ok => "ok",
-            Expected::Refused => "refused",
-            Expected::Denied => "denied",
-            Expected::InvalidToken => "invalid-token",
-            Expected::Unavailable => "unavailable",
+            ExpectedOutcome::Ok => "ok",
+            ExpectedOutcome::Refused => "refused",
+            ExpectedOutcome::Denied => "denied",
+            ExpectedOutcome::InvalidToken => "invalid-token",
+            ExpectedOutcome::Unavailable => "unavailable",
         }
     }
 
@@ -132,24 +132,24 @@ impl Expected {
     pub fn met_by(self, outcome: &Outcome) -> bool {
         let (code, message) = match outcome {
             Outcome::Unknown { .. } => return true,
-            Outcome::Ok(_) => return self == Expected::Ok,
+            Outcome::Ok(_) => return self == ExpectedOutcome::Ok,
             Outcome::Refused { message, .. } if message.starts_with(UNSENT) => return true,
             Outcome::Refused { code, message } => (code.as_str(), message.as_str()),
         };
-        let says = |refusal| Refusal::from_message(message) == Some(refusal);
+        let is_refusal = |refusal| Refusal::from_message(message) == Some(refusal);
         match self {
-            Expected::Ok => false,
-            Expected::Refused => true,
-            Expected::Denied => code == "PermissionDenied",
-            Expected::InvalidToken => says(Refusal::InvalidToken),
-            Expected::Unavailable => code == "Unavailable",
+            ExpectedOutcome::Ok => false,
+            ExpectedOutcome::Refused => true,
+            ExpectedOutcome::Denied => code == "PermissionDenied",
+            ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
+            ExpectedOutcome::Unavailable => code == "Unavailable",
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Step {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
-        let (when, op) = split(deserializer, &WHEN_FIELDS)?;
+        let (when, op) = split(deserializer, &OPTION_FIELDS)?;
         Ok(Step { op, when })
     }
 }
@@ -159,7 +159,7 @@ impl Step {
     pub fn plain(op: Op) -> Step {
         Step {
             op,
-            when: When::default(),
+            when: StepOptions::default(),
         }
     }
 
@@ -174,7 +174,7 @@ impl Step {
             .saturating_mul(self.when.in_flight.unwrap_or(1))
     }
 
-    /// Returns whether several copies of the step's call can be in flight at once ([`When::in_flight`]).
+    /// Returns whether several copies of the step's call can be in flight at once ([`StepOptions::in_flight`]).
     pub(crate) fn can_pipeline(&self) -> bool {
         self.op.is_data()
             || matches!(
@@ -183,7 +183,7 @@ impl Step {
             )
     }
 
-    /// Returns whether the step's call can be sent through the JSON gateway ([`When::json`]).
+    /// Returns whether the step's call can be sent through the JSON gateway ([`StepOptions::json`]).
     pub(crate) fn has_json_form(&self) -> bool {
         matches!(
             self.op,
@@ -223,20 +223,20 @@ impl Step {
 mod tests {
     use super::*;
 
-    fn everything() -> When {
-        When {
+    fn all_options_set() -> StepOptions {
+        StepOptions {
             after_ms: Some(Span { low: 1, high: 2 }),
             label: Some("a".into()),
             wait_for: Some("b".into()),
             wait_for_start: Some("c".into()),
-            member: Some(Members::One(1)),
+            member: Some(MemberSelector::One(1)),
             session: Some("s".into()),
             anonymous: true,
             use_token_of: Some("d".into()),
             repeat: Some(2),
             timeout_ms: Some(3),
-            expect: Some(Expected::Denied),
-            issue: Some(Issue {
+            expect: Some(ExpectedOutcome::Denied),
+            issue: Some(ExternalJwt {
                 user: "alice".into(),
                 ttl_s: 4,
                 revision_off: -1,
@@ -249,21 +249,21 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_fields_is_complete() {
-        let table = toml::Table::try_from(everything()).unwrap();
-        let mut names: Vec<&str> = WHEN_FIELDS.to_vec();
+    fn option_fields_lists_every_field_of_step_options() {
+        let table = toml::Table::try_from(all_options_set()).unwrap();
+        let mut names: Vec<&str> = OPTION_FIELDS.to_vec();
         names.sort_unstable();
         assert_eq!(table.keys().map(String::as_str).collect::<Vec<_>>(), names);
     }
 
     #[test]
-    fn an_expectation_is_named_as_plans_write_it() {
+    fn expected_outcome_names_match_their_serialised_form() {
         for expected in [
-            Expected::Ok,
-            Expected::Refused,
-            Expected::Denied,
-            Expected::InvalidToken,
-            Expected::Unavailable,
+            ExpectedOutcome::Ok,
+            ExpectedOutcome::Refused,
+            ExpectedOutcome::Denied,
+            ExpectedOutcome::InvalidToken,
+            ExpectedOutcome::Unavailable,
         ] {
             let written = toml::Value::try_from(expected).unwrap();
             assert_eq!(written.as_str(), Some(expected.name()));
@@ -271,20 +271,20 @@ mod tests {
     }
 
     #[test]
-    fn a_step_survives_being_written_and_read() {
+    fn steps_round_trip_through_toml() {
         let step = Step {
             op: Op::Login {
                 user: "alice".into(),
                 password: "old".into(),
             },
-            when: everything(),
+            when: all_options_set(),
         };
         let text = toml::to_string(&step).unwrap();
         assert_eq!(toml::from_str::<Step>(&text).unwrap(), step);
     }
 
     #[test]
-    fn a_misspelt_field_is_refused_by_name() {
+    fn misspelt_field_is_rejected_and_named_in_the_error() {
         let error =
             toml::from_str::<Step>("do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"")
                 .unwrap_err();

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use toml::Value;
 
 /// Fields that are written first, because they identify the plan.
-const FIRST: [&str; 4] = ["version", "name", "why", "seeds"];
+const LEADING_FIELDS: [&str; 4] = ["version", "name", "why", "seeds"];
 
 /// Formats `plan` as TOML. [`super::read`] parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
@@ -17,33 +17,33 @@ pub fn text(plan: &Plan) -> String {
     let (setup, clients) = (take("setup"), take("client"));
     let (faults, windows) = (take("fault"), take("window"));
     let mut text = String::new();
-    for name in FIRST {
+    for name in LEADING_FIELDS {
         if let Some(value) = table.remove(name) {
-            line(&mut text, name, &value);
+            write_field(&mut text, name, &value);
         }
     }
     // Top-level fields must come before all sections, or TOML would assign them to a section.
     let (sections, plain): (Vec<_>, Vec<_>) =
         table.into_iter().partition(|(_, value)| value.is_table());
     for (name, value) in &plain {
-        line(&mut text, name, value);
+        write_field(&mut text, name, value);
     }
-    list(&mut text, "setup", &setup);
+    write_list(&mut text, "setup", &setup);
     for (name, section) in &sections {
-        section_of(&mut text, &format!("[{name}]"), section);
+        write_section(&mut text, &format!("[{name}]"), section);
     }
     for client in &clients {
-        section_of(&mut text, "[[client]]", client);
+        write_section(&mut text, "[[client]]", client);
     }
     for (name, all) in [("[[fault]]", &faults), ("[[window]]", &windows)] {
         for one in all {
-            section_of(&mut text, name, one);
+            write_section(&mut text, name, one);
         }
     }
     text
 }
 
-fn section_of(text: &mut String, heading: &str, section: &Value) {
+fn write_section(text: &mut String, heading: &str, section: &Value) {
     let fields = section.as_table().into_iter().flatten();
     // Omit a section that has only default values.
     if section.as_table().is_none_or(toml::Table::is_empty) {
@@ -52,27 +52,27 @@ fn section_of(text: &mut String, heading: &str, section: &Value) {
     let _ = writeln!(text, "\n{heading}");
     for (name, value) in fields {
         match value {
-            Value::Array(steps) if name == "steps" => list(text, name, steps),
-            value => line(text, name, value),
+            Value::Array(steps) if name == "steps" => write_list(text, name, steps),
+            value => write_field(text, name, value),
         }
     }
 }
 
 /// Writes a list with one element per line. An empty `setup` is omitted, but an empty `steps` is written, because that
 /// field is required.
-fn list(text: &mut String, name: &str, all: &[Value]) {
+fn write_list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;
     }
     let _ = writeln!(text, "{name} = [");
     for one in all {
-        let _ = writeln!(text, "  {},", step(one));
+        let _ = writeln!(text, "  {},", format_step(one));
     }
     let _ = writeln!(text, "]");
 }
 
 /// Formats a step as an inline table, with the `do` field first.
-fn step(step: &Value) -> String {
+fn format_step(step: &Value) -> String {
     let Some(fields) = step.as_table() else {
         return step.to_string();
     };
@@ -84,7 +84,7 @@ fn step(step: &Value) -> String {
     format!("{{ {} }}", fields.join(", "))
 }
 
-fn line(text: &mut String, name: &str, value: &Value) {
+fn write_field(text: &mut String, name: &str, value: &Value) {
     let _ = writeln!(text, "{name} = {value}");
 }
 
@@ -94,7 +94,7 @@ mod tests {
     use crate::plan::scenarios;
 
     #[test]
-    fn every_scenario_is_read_again_as_it_was_written() {
+    fn every_scenario_round_trips_through_the_plan_writer() {
         for scenario in scenarios::all().unwrap() {
             let text = text(&scenario.plan);
             let again: Plan =

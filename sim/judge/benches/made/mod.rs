@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 /// Size and contents of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Size {
+pub(crate) struct HistoryParams {
     pub(crate) clients: u64,
     pub(crate) calls: u64,
     pub(crate) keys: u64,
@@ -17,9 +17,9 @@ pub(crate) struct Size {
 }
 
 /// Seeded xorshift random number generator.
-struct Numbers(u64);
+struct Xorshift(u64);
 
-impl Numbers {
+impl Xorshift {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -36,35 +36,35 @@ struct Call {
 }
 
 /// Next step of a client.
-enum Next {
+enum ClientStep {
     Invoke,
     TakeEffect(Call),
     Return(Call),
 }
 
 /// Generates a history as EDN, one event per line.
-pub(crate) fn history(seed: u64, size: Size) -> String {
-    let mut numbers = Numbers(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
+    let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();
     let (mut store, mut before): (BTreeMap<u64, String>, BTreeMap<u64, String>) =
         Default::default();
     // Pending steps by time and client. A client that loses a response continues under a new id.
-    let mut next: BTreeMap<(u64, u64), Next> = BTreeMap::new();
+    let mut next: BTreeMap<(u64, u64), ClientStep> = BTreeMap::new();
     for client in 0..size.clients {
-        next.insert((numbers.below(100), client), Next::Invoke);
+        next.insert((rng.below(100), client), ClientStep::Invoke);
     }
-    let (mut calls, mut names, mut is_wrong) = (0, size.clients, size.is_wrong);
-    while let Some(((time, client), what)) = next.pop_first() {
-        let later = time + 1 + numbers.below(100);
-        match what {
-            Next::Invoke if calls == size.calls => {}
-            Next::Invoke => {
-                let function = match numbers.below(4) {
+    let (mut calls, mut next_client, mut is_wrong) = (0, size.clients, size.is_wrong);
+    while let Some(((time, client), step)) = next.pop_first() {
+        let later = time + 1 + rng.below(100);
+        match step {
+            ClientStep::Invoke if calls == size.calls => {}
+            ClientStep::Invoke => {
+                let function = match rng.below(4) {
                     0 => "put",
                     1 => "append",
                     _ => "get",
                 };
-                let (key, value) = (numbers.below(size.keys), format!("{calls} "));
+                let (key, value) = (rng.below(size.keys), format!("{calls} "));
                 calls += 1;
                 let value = if function == "get" {
                     String::new()
@@ -76,43 +76,50 @@ pub(crate) fn history(seed: u64, size: Size) -> String {
                     key,
                     value,
                 };
-                line(&mut text, client, "invoke", &call);
-                next.insert((later, client), Next::TakeEffect(call));
+                write_event(&mut text, client, "invoke", &call);
+                next.insert((later, client), ClientStep::TakeEffect(call));
             }
-            Next::TakeEffect(mut call) => {
-                let held = store.entry(call.key).or_default();
+            ClientStep::TakeEffect(mut call) => {
+                let current = store.entry(call.key).or_default();
                 match call.function {
-                    "put" => before.insert(call.key, std::mem::replace(held, call.value.clone())),
+                    "put" => {
+                        before.insert(call.key, std::mem::replace(current, call.value.clone()))
+                    }
                     "append" => {
-                        before.insert(call.key, held.clone());
-                        held.push_str(&call.value);
+                        before.insert(call.key, current.clone());
+                        current.push_str(&call.value);
                         None
                     }
                     _ => {
-                        call.value.clone_from(held);
+                        call.value.clone_from(current);
                         None
                     }
                 };
-                next.insert((later, client), Next::Return(call));
+                next.insert((later, client), ClientStep::Return(call));
             }
-            Next::Return(_) if numbers.below(100) < size.lost => {
-                next.insert((later, names), Next::Invoke);
-                names += 1;
+            ClientStep::Return(_) if rng.below(100) < size.lost => {
+                next.insert((later, next_client), ClientStep::Invoke);
+                next_client += 1;
             }
-            Next::Return(mut call) => {
+            ClientStep::Return(mut call) => {
                 if is_wrong && call.function == "get" && calls > size.calls * 9 / 10 {
-                    call.value = format!("{}x", before.get(&call.key).map_or("", |it| it));
+                    call.value = format!(
+                        "{}x",
+                        before
+                            .get(&call.key)
+                            .map_or("", |value_before| value_before)
+                    );
                     is_wrong = false;
                 }
-                line(&mut text, client, "ok", &call);
-                next.insert((later, client), Next::Invoke);
+                write_event(&mut text, client, "ok", &call);
+                next.insert((later, client), ClientStep::Invoke);
             }
         }
     }
     text
 }
 
-fn line(text: &mut String, client: u64, stage: &str, call: &Call) {
+fn write_event(text: &mut String, client: u64, stage: &str, call: &Call) {
     let Call {
         function,
         key,

@@ -5,7 +5,7 @@ use crate::verdict::{Verdict, VerdictKind};
 
 /// A violation of a property, found by one of the checks.
 #[derive(Clone, Debug)]
-pub(crate) struct Accusation {
+pub(crate) struct PropertyViolation {
     /// Number of the event that reveals the violation.
     pub(crate) event: usize,
     pub(crate) property: &'static str,
@@ -16,19 +16,19 @@ pub(crate) struct Accusation {
 /// The earliest violation and the earliest reason for an `Undecided` verdict found so far.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    violation: Option<(usize, Verdict)>,
-    doubt: Option<(usize, Verdict)>,
+    first_violation: Option<(usize, Verdict)>,
+    first_undecided: Option<(usize, Verdict)>,
 }
 
 impl Findings {
     /// Records a violation.
-    pub(crate) fn accuse(&mut self, accusation: Accusation) {
-        let Accusation {
+    pub(crate) fn record(&mut self, violation: PropertyViolation) {
+        let PropertyViolation {
             event,
             property,
             sentence,
             calls,
-        } = accusation;
+        } = violation;
         self.violation(event, property, &sentence, calls);
     }
 
@@ -42,18 +42,18 @@ impl Findings {
     ) {
         let sentence = format!("{sentence} [{property}]");
         let verdict = Verdict::violation(property, sentence, calls);
-        keep_first(&mut self.violation, event, verdict);
+        keep_first(&mut self.first_violation, event, verdict);
     }
 
     /// Records that the history lacks information which is needed to check `event`.
-    pub(crate) fn doubt(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
-        keep_first(&mut self.doubt, event, undecided(sentence, calls));
+    pub(crate) fn undecided(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
+        keep_first(&mut self.first_undecided, event, undecided(sentence, calls));
     }
 
     /// Returns the verdict. A violation takes precedence over an undecided finding.
     pub(crate) fn verdict(self) -> Verdict {
-        self.violation
-            .or(self.doubt)
+        self.first_violation
+            .or(self.first_undecided)
             .map_or_else(Verdict::ok, |(_, verdict)| verdict)
     }
 }

@@ -1,14 +1,14 @@
 //! Checks a member's reports about itself: its applied index, its health and its learner status (P4). None of them may
 //! come from a state below the member's floor, the lowest index that it may serve (`evidence/bounds.rs`).
 
-use super::evidence::{Call, Evidence, describe};
+use super::evidence::{ClientCall, RunEvidence, describe};
 use super::findings::Findings;
-use crate::noncommittal::LEARNER;
+use crate::inconclusive_errors::LEARNER;
 use crate::record::{HealthProbe, Op, Outcome};
 
-pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
+pub(super) fn check(evidence: &RunEvidence<'_>, findings: &mut Findings) {
     for call in evidence.run.calls.values() {
-        let Some((end, outcome)) = call.answer() else {
+        let Some((end, outcome)) = call.known_outcome() else {
             continue;
         };
         let problem = match (call.op, outcome) {
@@ -28,17 +28,21 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
     }
 }
 
-fn wrong_applied_index(evidence: &Evidence<'_>, call: &Call<'_>, reported: i64) -> Option<String> {
+fn wrong_applied_index(
+    evidence: &RunEvidence<'_>,
+    call: &ClientCall<'_>,
+    reported: i64,
+) -> Option<String> {
     let view = call.served.map_or(0, |served| served.index);
     let least = evidence.bounds.window(call.number).floor.max(view);
-    let most = evidence.reach.most_during(call);
+    let most = evidence.applied_indices.max_during(call);
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
     (!is_right).then(|| format!("reported the applied index {reported}, but n{} must report at least {least} and had applied {most}", call.member))
 }
 
 fn wrong_health(
-    evidence: &Evidence<'_>,
-    call: &Call<'_>,
+    evidence: &RunEvidence<'_>,
+    call: &ClientCall<'_>,
     probe: HealthProbe,
     is_healthy: bool,
 ) -> Option<String> {
@@ -47,7 +51,7 @@ fn wrong_health(
         return (!is_healthy).then(|| "reported a running member as not live".to_owned());
     }
     let floor = evidence.bounds.window(call.number).floor;
-    let applied = evidence.reach.most_during(call);
+    let applied = evidence.applied_indices.max_during(call);
     (is_healthy && applied < floor).then(|| {
         format!(
             "reported n{} as ready at index {applied}, but it may not serve below index {floor}",
@@ -56,7 +60,7 @@ fn wrong_health(
     })
 }
 
-fn wrong_learner(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<String> {
+fn wrong_learner(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> Option<String> {
     let window = evidence.bounds.window(call.number);
     let mut is_learner = false;
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {

@@ -1,21 +1,21 @@
 //! State of a replay of the agreed log: the model, and the facts collected along the way. Only
 //! [`replay`](super::replay) modifies it; the other checks read it.
 
-use super::evidence::{Call, Evidence};
-use crate::model::{Accounts, Model};
+use super::evidence::{ClientCall, RunEvidence};
+use crate::model::{Accounts, ReferenceModel};
 use crate::record::{Op, What};
 use std::collections::BTreeSet;
 
 /// An accepted auth change: its log index and the call that made it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Change {
+pub(crate) struct AuthChange {
     pub(crate) index: u64,
     pub(crate) call: u64,
 }
 
 /// A call that was accepted because of its token.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Use {
+pub(crate) struct TokenUse {
     pub(crate) call: u64,
     /// Log index at which the call was decided.
     pub(crate) index: u64,
@@ -23,44 +23,44 @@ pub(crate) struct Use {
 
 /// State of one replay of the agreed log through the model.
 #[derive(Debug)]
-pub(crate) struct Pass<'e> {
-    pub(crate) evidence: &'e Evidence<'e>,
+pub(crate) struct ReplayPass<'e> {
+    pub(crate) evidence: &'e RunEvidence<'e>,
     /// Model state after the last replayed index.
-    pub(crate) model: Model,
+    pub(crate) model: ReferenceModel,
     /// Auth changes replayed so far, in log order.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<AuthChange>,
     /// Last index after which auth was disabled.
-    pub(crate) last_off: u64,
+    pub(crate) last_auth_disabled: u64,
     /// Replayed entries that were accepted because of their call's token.
-    pub(crate) uses: Vec<Use>,
+    pub(crate) uses: Vec<TokenUse>,
     /// First index that was not replayed, because the agreed log ends or because the model and the cluster diverge
     /// there. Set when the replay ends.
-    pub(crate) next: u64,
+    pub(crate) stop_index: u64,
 }
 
-impl<'e> Pass<'e> {
+impl<'e> ReplayPass<'e> {
     /// Creates the state before the first entry.
-    pub(crate) fn new(evidence: &'e Evidence<'e>) -> Pass<'e> {
-        let mut model = Model::with_rules(evidence.rules());
+    pub(crate) fn new(evidence: &'e RunEvidence<'e>) -> ReplayPass<'e> {
+        let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
-        signed.for_each(|signed| model.know(signed));
+        signed.for_each(|signed| model.register_jwt(signed));
         for (number, user) in &evidence.run.certificates {
-            model.certify(*number, user);
+            model.register_certificate(*number, user);
         }
-        model.set_founders(founders(evidence));
-        Pass {
+        model.set_initial_members(initial_members(evidence));
+        ReplayPass {
             evidence,
             model,
             changes: Vec::new(),
-            last_off: evidence.log.base,
+            last_auth_disabled: evidence.log.base,
             uses: Vec::new(),
-            next: 0,
+            stop_index: 0,
         }
     }
 
     /// Whether an accepted call needed its token in the current state.
-    pub(crate) fn needs_token(&self, call: &Call<'_>) -> bool {
+    pub(crate) fn needs_token(&self, call: &ClientCall<'_>) -> bool {
         // AuthStatus needs no token, and the AuthEnable entry is decided while auth is still disabled.
         !matches!(call.op, Op::AuthStatus {} | Op::AuthEnable {})
             && call.token.is_some()
@@ -68,36 +68,46 @@ impl<'e> Pass<'e> {
     }
 
     /// Returns the last auth change up to `index` that granted or revoked the caller's permission for `call`.
-    pub(crate) fn turn(&self, call: &Call<'_>, index: u64) -> Option<Change> {
+    pub(crate) fn last_permission_change(
+        &self,
+        call: &ClientCall<'_>,
+        index: u64,
+    ) -> Option<AuthChange> {
         let user = self.evidence.run.user_of(call);
-        let op = &*self.model.keys().in_full(call.op);
+        let op = &*self.model.keys().with_leased_keys(call.op);
         let mut accounts = Accounts::default();
         let mut allowed = true;
-        let mut turn = None;
+        let mut last_change = None;
         for change in self.changes.iter().take_while(|c| c.index <= index) {
             accounts.perform(self.evidence.run.call(change.call).op);
             let now = !accounts.is_enabled() || accounts.may(user, op);
             if now != allowed {
                 allowed = now;
-                turn = Some(*change);
+                last_change = Some(*change);
             }
         }
-        turn
+        last_change
     }
 
     /// Returns the first auth change in `(after, until]` that started a new epoch for `user` and so invalidated the
     /// user's earlier credentials.
-    pub(crate) fn epoch_moved(&self, user: &str, after: u64, until: u64) -> Option<Change> {
+    pub(crate) fn first_epoch_change(
+        &self,
+        user: &str,
+        after: u64,
+        until: u64,
+    ) -> Option<AuthChange> {
         let first = self.changes.partition_point(|c| c.index <= after);
         let later = self.changes[first..].iter();
         let mut within = later.take_while(|change| change.index <= until);
-        let moves = |change: &&Change| moves_epoch(self.evidence.run.call(change.call).op, user);
+        let moves =
+            |change: &&AuthChange| starts_new_epoch(self.evidence.run.call(change.call).op, user);
         within.find(moves).copied()
     }
 }
 
 /// Returns the initial members: those that started or were removed, and that no call added.
-fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
+fn initial_members(evidence: &RunEvidence<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
         .events
@@ -118,7 +128,7 @@ fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
 }
 
 /// Whether an accepted auth change starts a new epoch for `user`.
-fn moves_epoch(change: &Op, user: &str) -> bool {
+fn starts_new_epoch(change: &Op, user: &str) -> bool {
     match change {
         Op::AuthDisable {} => true,
         Op::UserAdd { user: other, .. }

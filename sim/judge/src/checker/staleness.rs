@@ -3,9 +3,9 @@
 //! Any lagging member can cause this, so it is a metric and not a violation. Once the faults are healed, however, every
 //! member must catch up in time.
 
-use super::evidence::{Evidence, describe, place};
-use super::findings::{Accusation, Findings};
-use super::views::Stale;
+use super::evidence::{RunEvidence, describe, log_position};
+use super::findings::{Findings, PropertyViolation};
+use super::view_reads::ReadAfterRevocation;
 use crate::record::{Event, What};
 
 /// Maximum time for which a member may serve a state from before a revocation, counted from the healing of the faults
@@ -32,34 +32,38 @@ pub struct Staleness {
 
 /// Measures the staleness of revocations, and reports stale reads that occur too long after the faults were healed.
 pub(super) fn measure(
-    evidence: &Evidence<'_>,
-    stale: &[Stale],
+    evidence: &RunEvidence<'_>,
+    stale: &[ReadAfterRevocation],
     findings: &mut Findings,
 ) -> Staleness {
     let mut staleness = Staleness::default();
     if stale.is_empty() {
         return staleness;
     }
-    let answered = answered(evidence);
+    let answered = acknowledged_indices(evidence);
     let mut events = evidence.history.events.iter();
     let healed = events.find(|e| e.what == What::Healed);
-    for Stale { call, since } in stale {
+    for ReadAfterRevocation {
+        call,
+        revoked_at: since,
+    } in stale
+    {
         let call = evidence.run.call(*call);
-        let Some(taken_us) = first_at(&answered, *since) else {
+        let Some(revoked_us) = first_acknowledged_at(&answered, *since) else {
             continue;
         };
         let sent_us = call.invoked.at_us;
-        let entries = evidence.reach.furthest(call.invoked.event);
+        let entries = evidence.applied_indices.max_before(call.invoked.event);
         staleness.calls += 1;
         staleness.max_ms = staleness
             .max_ms
-            .max(sent_us.saturating_sub(taken_us) / 1000);
+            .max(sent_us.saturating_sub(revoked_us) / 1000);
         staleness.max_entries = staleness.max_entries.max(entries.saturating_sub(*since));
         let Some(healed) = healed.filter(|healed| healed.at_us <= sent_us) else {
             continue;
         };
-        let lasted_us = sent_us.saturating_sub(healed.at_us.max(taken_us));
-        if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.answer()) {
+        let lasted_us = sent_us.saturating_sub(healed.at_us.max(revoked_us));
+        if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.known_outcome()) {
             let sentence = format!(
                 "{} was allowed from a view before index {since}, which had taken that, although the cluster had been \
                  whole for {} ms; within {} ms every member must have caught up",
@@ -67,28 +71,30 @@ pub(super) fn measure(
                 lasted_us / 1000,
                 AFTER_HEALING_MAX_US / 1000
             );
-            let accusation = Accusation {
+            let violation = PropertyViolation {
                 event: end.event,
                 property: "P17",
                 sentence,
                 calls: vec![call.number],
             };
-            findings.accuse(accusation);
+            findings.record(violation);
         }
     }
     staleness
 }
 
 /// Returns `(time, index)` for each response that raised the highest acknowledged log index.
-fn answered(evidence: &Evidence<'_>) -> Vec<(u64, u64)> {
+fn acknowledged_indices(evidence: &RunEvidence<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {
         let What::Return { call, .. } = what else {
             continue;
         };
         let call = evidence.run.call(*call);
-        let place = call.answer().and_then(|_| place(call, &evidence.log));
-        let index = place.map_or(0, |place| place.index);
+        let position = call
+            .known_outcome()
+            .and_then(|_| log_position(call, &evidence.log));
+        let index = position.map_or(0, |position| position.index);
         if answered.last().map_or(0, |(_, last)| *last) < index {
             answered.push((*at_us, index));
         }
@@ -96,7 +102,7 @@ fn answered(evidence: &Evidence<'_>) -> Vec<(u64, u64)> {
     answered
 }
 
-fn first_at(answered: &[(u64, u64)], index: u64) -> Option<u64> {
+fn first_acknowledged_at(answered: &[(u64, u64)], index: u64) -> Option<u64> {
     let before = answered.partition_point(|(_, reached)| *reached < index);
     answered.get(before).map(|(at_us, _)| *at_us)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// Number of calls in a history, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct CallCounts {
     /// Total number of calls.
     pub(crate) calls: u64,
     /// Logins that issued a token.
@@ -24,8 +24,8 @@ pub(crate) struct Counts {
 }
 
 /// Counts the calls in `history` by outcome.
-pub(crate) fn count(history: &History) -> Counts {
-    let mut counts = Counts::default();
+pub(crate) fn count(history: &History) -> CallCounts {
+    let mut counts = CallCounts::default();
     let mut is_login = BTreeMap::new();
     for event in &history.events {
         match &event.what {
@@ -36,7 +36,7 @@ pub(crate) fn count(history: &History) -> Counts {
             }
             What::Return { call, outcome } => {
                 if let Some(is_login) = is_login.remove(call) {
-                    counts.end(is_login, outcome);
+                    counts.add_outcome(is_login, outcome);
                 }
             }
             _ => {}
@@ -45,8 +45,8 @@ pub(crate) fn count(history: &History) -> Counts {
     counts
 }
 
-impl Counts {
-    fn end(&mut self, is_login: bool, outcome: &Outcome) {
+impl CallCounts {
+    fn add_outcome(&mut self, is_login: bool, outcome: &Outcome) {
         let counter = match outcome {
             Outcome::Unknown { .. } => return,
             Outcome::Ok(_) if is_login => &mut self.logins_ok,

@@ -1,6 +1,6 @@
 //! Parses and validates the header line of a history file.
 
-use super::defect::Defect;
+use super::line_error::LineError;
 use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
 use serde::Deserialize;
 
@@ -14,14 +14,14 @@ const DRIFT_PPM_MAX: u64 = 1_000_000;
 /// the reason.
 pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
 
-/// Parses the header line and validates it, also with the caller's check `object`.
+/// Parses the header line and validates it, also with the caller's check `check_header`.
 ///
 /// # Errors
 /// Returns an error with the position of the first invalid value.
-pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect> {
+pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, LineError> {
     /// Fields that the header has in every format version. A newer version may have more.
     #[derive(Deserialize)]
-    struct Introduction {
+    struct VersionFields {
         format: String,
         version: u64,
     }
@@ -29,29 +29,29 @@ pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect
     if serde_json::from_str(line).is_ok_and(|line| !is_header(&line)) {
         let what = "this is no header, so the file is none of Gatehouse's histories; those of other systems are read as EDN \
                     or as Jepsen's log (docs/histories.md)";
-        return Err(Defect::at_start(what));
+        return Err(LineError::at_start(what));
     }
-    let Introduction { format, version } = serde_json::from_str(line)?;
+    let VersionFields { format, version } = serde_json::from_str(line)?;
     if format != FORMAT {
         let format = format.escape_default();
         let what = format!("the format is `{format}`, not `{FORMAT}`");
-        return Err(Defect::at_start(what));
+        return Err(LineError::at_start(what));
     }
     if version > u64::from(FORMAT_VERSION) {
-        return Err(Defect::TooNew { version });
+        return Err(LineError::TooNew { version });
     }
     if version == 0 {
-        return Err(Defect::at_start("version 0 has never existed"));
+        return Err(LineError::at_start("version 0 has never existed"));
     }
     let header: Header = serde_json::from_str(line)?;
-    match wrong(&header).or_else(|| object(&header)) {
+    match find_invalid_field(&header).or_else(|| check_header(&header)) {
         None => Ok(header),
-        Some((field, what)) => Err(Defect::at_field(line, field, format!("{field}: {what}"))),
+        Some((field, what)) => Err(LineError::at_field(line, field, format!("{field}: {what}"))),
     }
 }
 
 /// Returns the first field with a value that no run can have, and the reason.
-fn wrong(header: &Header) -> Option<(&'static str, String)> {
+fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
     // The name is printed to terminals.
     if header.scenario.chars().any(char::is_control) {
         let problem = "a control character stands in it".to_owned();
@@ -75,8 +75,8 @@ fn wrong(header: &Header) -> Option<(&'static str, String)> {
         if signed.ttl_s == 0 {
             return Some(("ttl_s", "1 at least, or no token would be good".to_owned()));
         }
-        let is_none = |member: &&u64| !(1..=members).contains(*member);
-        if let Some(member) = signed.verify_only.iter().find(is_none) {
+        let is_unknown = |member: &&u64| !(1..=members).contains(*member);
+        if let Some(member) = signed.verify_only.iter().find(is_unknown) {
             let what = format!("member {member}: there are {members}, from 1");
             return Some(("verify_only", what));
         }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 /// Value of a line's `event` field.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Kind {
+enum EventKind {
     Invoke,
     Return,
     Proposed,
@@ -37,9 +37,9 @@ enum Kind {
 /// An event line as parsed, with the fields of all event kinds.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Line {
+pub(super) struct EventLine {
     at_us: u64,
-    event: Kind,
+    event: EventKind,
     call: Option<u64>,
     client: Option<Text>,
     member: Option<u64>,
@@ -77,13 +77,13 @@ pub(super) struct Line {
 }
 
 /// Takes the value of a required field, or returns an error message if it is missing.
-fn need<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
+fn take_required<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
     field
         .take()
         .ok_or_else(|| format!("missing field `{name}`"))
 }
 
-impl Line {
+impl EventLine {
     /// Converts the line to an event.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl Line {
     pub(super) fn into_event(mut self) -> Result<Event, String> {
         let at_us = self.at_us;
         let what = self.take_what()?;
-        match self.left_over() {
+        match self.unused_field() {
             None => Ok(Event { at_us, what }),
             Some(name) => Err(format!("unknown field `{name}` in this kind of event")),
         }
@@ -100,96 +100,96 @@ impl Line {
 
     fn take_what(&mut self) -> Result<What, String> {
         Ok(match self.event {
-            Kind::Invoke => What::Invoke {
-                call: need("call", &mut self.call)?,
-                client: need("client", &mut self.client)?,
+            EventKind::Invoke => What::Invoke {
+                call: take_required("call", &mut self.call)?,
+                client: take_required("client", &mut self.client)?,
                 member: self.take_member()?,
                 token: self.token.take(),
-                op: need("op", &mut self.op)?,
+                op: take_required("op", &mut self.op)?,
             },
-            Kind::Return => What::Return {
-                call: need("call", &mut self.call)?,
-                outcome: need("outcome", &mut self.outcome)?,
+            EventKind::Return => What::Return {
+                call: take_required("call", &mut self.call)?,
+                outcome: take_required("outcome", &mut self.outcome)?,
             },
-            Kind::Proposed => What::Proposed {
+            EventKind::Proposed => What::Proposed {
                 member: self.take_member()?,
-                call: need("call", &mut self.call)?,
-                request_id: need("request_id", &mut self.request_id)?,
+                call: take_required("call", &mut self.call)?,
+                request_id: take_required("request_id", &mut self.request_id)?,
             },
-            Kind::Served => What::Served {
+            EventKind::Served => What::Served {
                 member: self.take_member()?,
-                call: need("call", &mut self.call)?,
-                index: need("index", &mut self.index)?,
+                call: take_required("call", &mut self.call)?,
+                index: take_required("index", &mut self.index)?,
             },
-            Kind::Applied => What::Applied(Box::new(self.take_applied()?)),
-            Kind::Started => What::Started {
+            EventKind::Applied => What::Applied(Box::new(self.take_applied()?)),
+            EventKind::Started => What::Started {
                 member: self.take_member()?,
-                index: need("index", &mut self.index)?,
+                index: take_required("index", &mut self.index)?,
             },
-            Kind::Truncated => What::Truncated {
+            EventKind::Truncated => What::Truncated {
                 member: self.take_member()?,
-                first_index: need("first_index", &mut self.first_index)?,
+                first_index: take_required("first_index", &mut self.first_index)?,
             },
-            Kind::SnapshotSent => What::SnapshotSent {
+            EventKind::SnapshotSent => What::SnapshotSent {
                 member: self.take_member()?,
-                to: need("to", &mut self.to)?,
-                index: need("index", &mut self.index)?,
+                to: take_required("to", &mut self.to)?,
+                index: take_required("index", &mut self.index)?,
             },
-            Kind::Installed => What::Installed(Box::new(self.take_installed()?)),
-            Kind::Compared => What::Compared {
+            EventKind::Installed => What::Installed(Box::new(self.take_installed()?)),
+            EventKind::Compared => What::Compared {
                 member: self.take_member()?,
-                index: need("index", &mut self.index)?,
-                equal: need("equal", &mut self.equal)?,
+                index: take_required("index", &mut self.index)?,
+                equal: take_required("equal", &mut self.equal)?,
             },
-            Kind::Role => What::Role {
+            EventKind::Role => What::Role {
                 member: self.take_member()?,
-                term: need("term", &mut self.term)?,
-                leader: need("leader", &mut self.leader)?,
+                term: take_required("term", &mut self.term)?,
+                leader: take_required("leader", &mut self.leader)?,
             },
-            Kind::Fault => What::Fault {
-                what: need("what", &mut self.what)?,
+            EventKind::Fault => What::Fault {
+                what: take_required("what", &mut self.what)?,
             },
-            Kind::Certified => What::Certified {
-                client: need("client", &mut self.client)?,
-                user: need("user", &mut self.user)?,
+            EventKind::Certified => What::Certified {
+                client: take_required("client", &mut self.client)?,
+                user: take_required("user", &mut self.user)?,
             },
-            Kind::Signed => What::Signed(Box::new(self.take_signed()?)),
-            Kind::Clock => What::Clock {
+            EventKind::Signed => What::Signed(Box::new(self.take_signed()?)),
+            EventKind::Clock => What::Clock {
                 member: self.take_member()?,
-                ahead_us: need("ahead_us", &mut self.ahead_us)?,
-                drift_ppm: need("drift_ppm", &mut self.drift_ppm)?,
+                ahead_us: take_required("ahead_us", &mut self.ahead_us)?,
+                drift_ppm: take_required("drift_ppm", &mut self.drift_ppm)?,
             },
-            Kind::Healed => What::Healed,
-            Kind::Probe => self.take_probe()?,
-            Kind::Messages => What::Messages {
-                messages: need("messages", &mut self.messages)?,
+            EventKind::Healed => What::Healed,
+            EventKind::Probe => self.take_probe()?,
+            EventKind::Messages => What::Messages {
+                messages: take_required("messages", &mut self.messages)?,
             },
-            Kind::Over => What::Over {
+            EventKind::Over => What::Over {
                 failure: self.failure.take(),
             },
         })
     }
 
     fn take_member(&mut self) -> Result<u64, String> {
-        need("member", &mut self.member)
+        take_required("member", &mut self.member)
     }
 
     fn take_probe(&mut self) -> Result<What, String> {
         Ok(What::Probe {
             member: self.take_member()?,
-            index: need("index", &mut self.index)?,
-            kv_hash: need("kv_hash", &mut self.kv_hash)?,
-            auth_hash: need("auth_hash", &mut self.auth_hash)?,
-            digest: need("digest", &mut self.digest)?,
+            index: take_required("index", &mut self.index)?,
+            kv_hash: take_required("kv_hash", &mut self.kv_hash)?,
+            auth_hash: take_required("auth_hash", &mut self.auth_hash)?,
+            digest: take_required("digest", &mut self.digest)?,
         })
     }
 
     fn take_signed(&mut self) -> Result<Signed, String> {
         Ok(Signed {
-            call: need("call", &mut self.call)?,
-            user: need("user", &mut self.user)?,
-            revision: need("revision", &mut self.revision)?,
-            expires_us: need("expires_us", &mut self.expires_us)?,
+            call: take_required("call", &mut self.call)?,
+            user: take_required("user", &mut self.user)?,
+            revision: take_required("revision", &mut self.revision)?,
+            expires_us: take_required("expires_us", &mut self.expires_us)?,
             forged: self.forged.take().unwrap_or_default(),
         })
     }
@@ -197,37 +197,40 @@ impl Line {
     fn take_installed(&mut self) -> Result<Installed, String> {
         Ok(Installed {
             member: self.take_member()?,
-            index: need("index", &mut self.index)?,
-            term: need("term", &mut self.term)?,
-            auth_revision: need("auth_revision", &mut self.auth_revision)?,
-            auth_enabled: need("auth_enabled", &mut self.auth_enabled)?,
-            kv_revision: need("kv_revision", &mut self.kv_revision)?,
-            digest: need("digest", &mut self.digest)?,
+            index: take_required("index", &mut self.index)?,
+            term: take_required("term", &mut self.term)?,
+            auth_revision: take_required("auth_revision", &mut self.auth_revision)?,
+            auth_enabled: take_required("auth_enabled", &mut self.auth_enabled)?,
+            kv_revision: take_required("kv_revision", &mut self.kv_revision)?,
+            digest: take_required("digest", &mut self.digest)?,
         })
     }
 
     fn take_applied(&mut self) -> Result<Applied, String> {
         Ok(Applied {
             member: self.take_member()?,
-            index: need("index", &mut self.index)?,
-            term: need("term", &mut self.term)?,
-            request_id: need("request_id", &mut self.request_id)?,
-            kind: need("kind", &mut self.kind)?,
-            user: need("user", &mut self.user)?,
-            header_auth_revision: need("header_auth_revision", &mut self.header_auth_revision)?,
-            decision: need("decision", &mut self.decision)?,
-            auth_revision: need("auth_revision", &mut self.auth_revision)?,
-            auth_enabled: need("auth_enabled", &mut self.auth_enabled)?,
+            index: take_required("index", &mut self.index)?,
+            term: take_required("term", &mut self.term)?,
+            request_id: take_required("request_id", &mut self.request_id)?,
+            kind: take_required("kind", &mut self.kind)?,
+            user: take_required("user", &mut self.user)?,
+            header_auth_revision: take_required(
+                "header_auth_revision",
+                &mut self.header_auth_revision,
+            )?,
+            decision: take_required("decision", &mut self.decision)?,
+            auth_revision: take_required("auth_revision", &mut self.auth_revision)?,
+            auth_enabled: take_required("auth_enabled", &mut self.auth_enabled)?,
             compacted: self.compacted.take().unwrap_or_default(),
-            kv_revision: need("kv_revision", &mut self.kv_revision)?,
-            digest: need("digest", &mut self.digest)?,
+            kv_revision: take_required("kv_revision", &mut self.kv_revision)?,
+            digest: take_required("digest", &mut self.digest)?,
             tokens: self.tokens.take().unwrap_or_default(),
             lease: self.lease.take(),
         })
     }
 
     /// Returns the name of a field that is set but was not consumed by the event's kind.
-    fn left_over(&self) -> Option<&'static str> {
+    fn unused_field(&self) -> Option<&'static str> {
         let fields = [
             ("call", self.call.is_some()),
             ("client", self.client.is_some()),

@@ -4,9 +4,9 @@
 //! prevents a file that was truncated between two lines from passing as a shorter history. Files are untrusted input:
 //! every defect is an error with its position, and nothing is repaired or skipped.
 
-mod defect;
 mod header;
 mod line;
+mod line_error;
 
 #[cfg(test)]
 mod mutations;
@@ -22,9 +22,9 @@ pub use header::{HeaderCheck, MEMBERS_MAX};
 
 use crate::input_file;
 use crate::record::{FORMAT_VERSION, History};
-use crate::sequence::Sequence;
-use defect::Defect;
-use line::Line;
+use crate::validation::EventValidator;
+use line::EventLine;
+use line_error::LineError;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -87,17 +87,17 @@ pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     load_history_unless(path, &|_| None)
 }
 
-/// Reads a history from a file, unless the check `object` rejects its header.
+/// Reads a history from a file, unless the check `check_header` rejects its header.
 ///
 /// # Errors
 /// Returns the errors of [`load_history`]. A rejected header is reported as a defect at the offending field.
 pub fn load_history_unless(
     path: impl AsRef<Path>,
-    object: HeaderCheck<'_>,
+    check_header: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
     let path = path.as_ref();
     let input = input_file::open(path).map_err(|cause| io_error(path, cause))?;
-    load_history_from(path, BufReader::new(input), object)
+    load_history_from(path, BufReader::new(input), check_header)
 }
 
 /// Reads a history from an open reader. `file` is the name used in error messages.
@@ -107,9 +107,9 @@ pub fn load_history_unless(
 pub fn load_history_from(
     file: &Path,
     input: impl BufRead,
-    object: HeaderCheck<'_>,
+    check_header: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
-    let mut lines = Lines {
+    let mut lines = LineReader {
         file,
         input,
         number: 0,
@@ -121,32 +121,32 @@ pub fn load_history_from(
     };
     // Some programs write a byte order mark.
     let first = first.strip_prefix('\u{feff}').unwrap_or(first);
-    let header = header::read(first, object).map_err(|defect| lines.error(defect))?;
-    let mut sequence = Sequence::new(&header);
+    let header = header::read(first, check_header).map_err(|defect| lines.error(defect))?;
+    let mut validator = EventValidator::new(&header);
     let mut events = Vec::new();
     loop {
         let Some(text) = lines.next_line()? else {
             let what = "the last line is missing, which says how many events there are: the file was cut off";
-            return Err(lines.error(Defect::at_start(what)));
+            return Err(lines.error(LineError::at_start(what)));
         };
-        let line: Line = match serde_json::from_str(text) {
+        let line: EventLine = match serde_json::from_str(text) {
             Ok(line) => line,
             Err(cause) => match serde_json::from_str(text) {
-                Ok(End { end }) => {
-                    lines.end(end, events.len())?;
+                Ok(Trailer { end }) => {
+                    lines.check_trailer(end, events.len())?;
                     break;
                 }
-                Err(_) => return Err(lines.error(Defect::from(cause))),
+                Err(_) => return Err(lines.error(LineError::from(cause))),
             },
         };
         if events.len() == EVENTS_MAX {
             let what = format!("more than {EVENTS_MAX} events");
-            return Err(lines.error(Defect::at_start(what)));
+            return Err(lines.error(LineError::at_start(what)));
         }
-        let event = line.into_event().map_err(Defect::at_start);
-        let event = event.and_then(|event| match sequence.follow(&event) {
+        let event = line.into_event().map_err(LineError::at_start);
+        let event = event.and_then(|event| match validator.validate(&event) {
             Ok(()) => Ok(event),
-            Err(defect) => Err(Defect::at_field(text, defect.field, defect.what)),
+            Err(defect) => Err(LineError::at_field(text, defect.field, defect.what)),
         });
         match event {
             Ok(event) => events.push(event),
@@ -171,7 +171,7 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
             output.write_all(b"\n")?;
         }
         let end = history.events.len();
-        serde_json::to_writer(&mut output, &End { end })?;
+        serde_json::to_writer(&mut output, &Trailer { end })?;
         output.write_all(b"\n")?;
         output.flush()
     };
@@ -181,7 +181,7 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
 /// Last line of a history file.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct End {
+struct Trailer {
     /// Number of events in the file.
     end: usize,
 }
@@ -192,7 +192,7 @@ pub(crate) fn io_error(path: &Path, cause: io::Error) -> HistoryError {
 }
 
 /// Reads the lines of a file, and rejects any line that is incomplete.
-struct Lines<'a, R> {
+struct LineReader<'a, R> {
     file: &'a Path,
     input: R,
     number: usize,
@@ -200,11 +200,11 @@ struct Lines<'a, R> {
     line: Vec<u8>,
 }
 
-impl<R: BufRead> Lines<'_, R> {
+impl<R: BufRead> LineReader<'_, R> {
     fn next_line(&mut self) -> Result<Option<&str>, HistoryError> {
         self.line.clear();
-        let most = u64::try_from(LINE_BYTES_MAX).unwrap_or(u64::MAX);
-        let mut limited = self.input.by_ref().take(most);
+        let limit = u64::try_from(LINE_BYTES_MAX).unwrap_or(u64::MAX);
+        let mut limited = self.input.by_ref().take(limit);
         limited
             .read_until(b'\n', &mut self.line)
             .map_err(|cause| io_error(self.file, cause))?;
@@ -212,59 +212,59 @@ impl<R: BufRead> Lines<'_, R> {
             return Ok(None);
         }
         self.number += 1;
-        whole(&self.line)
+        decode_line(&self.line)
             .map(Some)
             .map_err(|defect| error(self.file, self.number, defect))
     }
 
-    /// Checks that the trailer's count `said` equals the number of events `seen`, and that no line follows the trailer.
-    fn end(&mut self, said: usize, seen: usize) -> Result<(), HistoryError> {
-        if said != seen {
-            let what = format!("the file says that it has {said} events, but it has {seen}");
-            return Err(self.error(Defect::at_start(what)));
+    /// Checks that the trailer's count `declared` equals the number of events `actual`, and that no line follows the trailer.
+    fn check_trailer(&mut self, declared: usize, actual: usize) -> Result<(), HistoryError> {
+        if declared != actual {
+            let what = format!("the file says that it has {declared} events, but it has {actual}");
+            return Err(self.error(LineError::at_start(what)));
         }
         match self.next_line()? {
             None => Ok(()),
-            Some(_) => Err(self.error(Defect::at_start("a line after the last one"))),
+            Some(_) => Err(self.error(LineError::at_start("a line after the last one"))),
         }
     }
 
-    fn error(&self, defect: Defect) -> HistoryError {
+    fn error(&self, defect: LineError) -> HistoryError {
         error(self.file, self.number, defect)
     }
 }
 
 /// Decodes a non-empty, newline-terminated line, and returns it without the newline.
-fn whole(bytes: &[u8]) -> Result<&str, Defect> {
-    let ends = bytes.last() == Some(&b'\n');
-    if bytes.len() == LINE_BYTES_MAX && !ends {
+fn decode_line(bytes: &[u8]) -> Result<&str, LineError> {
+    let has_newline = bytes.last() == Some(&b'\n');
+    if bytes.len() == LINE_BYTES_MAX && !has_newline {
         let what = format!("the line is longer than {LINE_BYTES_MAX} bytes");
-        return Err(Defect::at_start(what));
+        return Err(LineError::at_start(what));
     }
-    let cut = || Defect::Here {
+    let truncated = || LineError::AtColumn {
         column: bytes.len() + 1,
         what: "the file ends within this line: it was cut off".to_owned(),
     };
     let line = std::str::from_utf8(bytes).map_err(|cause| match cause.error_len() {
         // The input ends inside a multi-byte character.
-        None => cut(),
-        Some(_) => Defect::Here {
+        None => truncated(),
+        Some(_) => LineError::AtColumn {
             column: cause.valid_up_to() + 1,
             what: "not text: the bytes are not UTF-8".to_owned(),
         },
     })?;
     match line.strip_suffix('\n') {
-        Some("") => Err(Defect::at_start("the line is empty")),
+        Some("") => Err(LineError::at_start("the line is empty")),
         Some(line) => Ok(line),
-        None => Err(cut()),
+        None => Err(truncated()),
     }
 }
 
-fn error(file: &Path, line: usize, defect: Defect) -> HistoryError {
+fn error(file: &Path, line: usize, defect: LineError) -> HistoryError {
     let file = file.to_owned();
     match defect {
-        Defect::TooNew { version } => HistoryError::TooNew { file, version },
-        Defect::Here { column, what } => HistoryError::Malformed {
+        LineError::TooNew { version } => HistoryError::TooNew { file, version },
+        LineError::AtColumn { column, what } => HistoryError::Malformed {
             file,
             line,
             column,

@@ -15,15 +15,15 @@ fn recorded() -> Vec<u8> {
 }
 
 /// Loads a history from `bytes`. On an error, asserts that it has a line and a column, and returns `None`.
-fn reads(bytes: &[u8]) -> Option<History> {
+fn try_load(bytes: &[u8]) -> Option<History> {
     match load_history_from(Path::new("h"), bytes, &|_| None) {
         Ok(history) => Some(history),
         Err(error) => {
             let text = error.to_string();
             let mut parts = text.splitn(4, ':');
             assert_eq!(parts.next(), Some("h"), "{text}");
-            for place in parts.by_ref().take(2) {
-                assert!(place.parse::<usize>().unwrap() > 0, "{text}");
+            for position in parts.by_ref().take(2) {
+                assert!(position.parse::<usize>().unwrap() > 0, "{text}");
             }
             assert!(parts.next().unwrap().len() > 10, "{text}");
             None
@@ -42,74 +42,75 @@ fn time(line: &[u8]) -> Option<u64> {
 }
 
 #[test]
-fn a_file_that_was_cut_anywhere_is_refused() {
-    let whole = recorded();
-    for length in 0..whole.len() {
+fn file_truncated_at_any_byte_is_rejected() {
+    let file = recorded();
+    for length in 0..file.len() {
         assert!(
-            reads(&whole[..length]).is_none(),
+            try_load(&file[..length]).is_none(),
             "cut after {length} bytes"
         );
     }
 }
 
 #[test]
-fn a_file_with_swapped_lines_is_refused_where_their_times_differ() {
-    let whole = recorded();
-    let right = lines(&whole);
-    let mut refused = 0;
-    for one in 0..right.len() {
-        for other in one + 1..right.len() {
-            let mut swapped = right.clone();
+fn swapped_lines_with_different_timestamps_are_rejected() {
+    let file = recorded();
+    let original = lines(&file);
+    let mut rejected = 0;
+    for one in 0..original.len() {
+        for other in one + 1..original.len() {
+            let mut swapped = original.clone();
             swapped.swap(one, other);
-            let read = reads(&swapped.concat());
+            let read = try_load(&swapped.concat());
             // Events with the same timestamp may appear in any consistent order.
-            let may_be_right = time(right[one]).is_some() && time(right[one]) == time(right[other]);
-            assert!(read.is_none() || may_be_right, "lines {one} and {other}");
+            let may_be_valid =
+                time(original[one]).is_some() && time(original[one]) == time(original[other]);
+            assert!(read.is_none() || may_be_valid, "lines {one} and {other}");
             if let Some(history) = &read {
                 // A history that the reader accepts must also be well-formed for the checker.
                 assert!(
-                    crate::judgement::is_sound(history),
+                    crate::judgement::is_well_formed(history),
                     "lines {one} and {other}"
                 );
             }
-            refused += u64::from(read.is_none());
+            rejected += u64::from(read.is_none());
         }
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }
 
 #[test]
-fn a_file_with_a_line_too_many_or_too_few_is_refused() {
-    let whole = recorded();
-    let right = lines(&whole);
-    for at in 0..right.len() {
-        let mut doubled = right.clone();
-        doubled.insert(at, right[at]);
-        assert!(reads(&doubled.concat()).is_none(), "line {at} twice");
-        let mut lost = right.clone();
+fn duplicated_or_missing_line_is_rejected() {
+    let file = recorded();
+    let original = lines(&file);
+    for at in 0..original.len() {
+        let mut doubled = original.clone();
+        doubled.insert(at, original[at]);
+        assert!(try_load(&doubled.concat()).is_none(), "line {at} twice");
+        let mut lost = original.clone();
         lost.remove(at);
-        assert!(reads(&lost.concat()).is_none(), "without line {at}");
+        assert!(try_load(&lost.concat()).is_none(), "without line {at}");
     }
 }
 
 #[test]
-fn flipped_bits_and_foreign_bytes_never_lead_to_a_panic() {
-    let whole = recorded();
-    let mut refused = 0;
-    for at in 0..whole.len() {
+fn corrupted_bytes_never_cause_a_panic() {
+    let file = recorded();
+    let mut rejected = 0;
+    for at in 0..file.len() {
         let bit = 1 << (at % 7);
-        for byte in [whole[at] ^ bit, 0, 0xff] {
-            let mut damaged = whole.clone();
+        for byte in [file[at] ^ bit, 0, 0xff] {
+            let mut damaged = file.clone();
             damaged[at] = byte;
-            match reads(&damaged) {
-                None => refused += 1,
+            match try_load(&damaged) {
+                None => rejected += 1,
                 Some(history) => {
                     assert!(byte != 0 && byte != 0xff, "byte {at} is not text");
-                    assert!(crate::judgement::is_sound(&history), "byte {at}");
+                    assert!(crate::judgement::is_well_formed(&history), "byte {at}");
                     let _any = verdict_of(&history);
                 }
             }
         }
     }
-    assert!(refused > 2 * whole.len(), "{refused}");
+    assert!(rejected > 2 * file.len(), "{rejected}");
 }

@@ -1,6 +1,6 @@
 //! Tests of the history reader: valid files round-trip, and each defect is reported with its position.
 
-use super::defect::column_of;
+use super::line_error::column_of;
 use super::*;
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Header, Installed, MessageEnd, Messages, Op, Outcome,
@@ -27,12 +27,12 @@ fn error(bytes: &[u8]) -> String {
     text.strip_prefix(&name).expect("names the file").to_owned()
 }
 
-fn check(lines: &[&str], expected: &str) {
+fn assert_error(lines: &[&str], expected: &str) {
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     assert_eq!(error(text.as_bytes()), expected);
 }
 
-fn of_clients() -> Vec<What> {
+fn client_events() -> Vec<What> {
     let put = Op::Put {
         key: "a\n\"\0é".into(),
         value: "v".into(),
@@ -90,7 +90,7 @@ fn of_clients() -> Vec<What> {
     ]
 }
 
-fn of_members() -> Vec<What> {
+fn member_events() -> Vec<What> {
     let login = Applied {
         member: 1,
         index: 3,
@@ -163,7 +163,7 @@ fn of_members() -> Vec<What> {
     ]
 }
 
-fn of_snapshots() -> Vec<What> {
+fn snapshot_events() -> Vec<What> {
     vec![
         What::Truncated {
             member: 2,
@@ -191,7 +191,7 @@ fn of_snapshots() -> Vec<What> {
     ]
 }
 
-fn of_messages() -> Vec<What> {
+fn message_events() -> Vec<What> {
     let messages = Messages {
         from: 1,
         to: 3,
@@ -214,7 +214,7 @@ fn of_messages() -> Vec<What> {
 }
 
 #[test]
-fn what_was_written_is_read_again() {
+fn saved_history_loads_unchanged() {
     let header = Header {
         format: FORMAT.into(),
         version: FORMAT_VERSION,
@@ -230,9 +230,15 @@ fn what_was_written_is_read_again() {
         }),
         retention: Some(Retention::TimeMs(u64::MAX)),
     };
-    let whats = [of_clients(), of_members(), of_snapshots(), of_messages()].concat();
+    let kinds = [
+        client_events(),
+        member_events(),
+        snapshot_events(),
+        message_events(),
+    ]
+    .concat();
     let event = |what| Event { at_us: 17, what };
-    let events = whats.into_iter().map(event).collect();
+    let events = kinds.into_iter().map(event).collect();
     let history = History { header, events };
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
@@ -241,7 +247,7 @@ fn what_was_written_is_read_again() {
 }
 
 #[test]
-fn messages_that_cannot_be_are_refused() {
+fn invalid_message_events_are_rejected() {
     let rows = [
         (
             r#"[[1,4,"app",1,1,1,1,[]]]"#,
@@ -269,26 +275,26 @@ fn messages_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn a_mark_before_the_first_letter_is_no_part_of_it() {
+fn byte_order_mark_is_ignored() {
     let bytes = [b"\xef\xbb\xbf", &include_bytes!("testdata/short.jsonl")[..]].concat();
     let read = load_history_from(Path::new("marked"), bytes.as_slice(), &|_| None);
     assert!(!read.unwrap().events.is_empty());
 }
 
 #[test]
-fn a_file_that_is_no_history_is_refused() {
+fn file_that_is_not_a_history_is_rejected() {
     assert_eq!(
         error(b""),
         ":1:1: the file is empty; a history begins with a header line"
     );
-    check(&["hello"], ":1:1: expected value");
-    check(&["{}"], NO_HEADER);
-    check(
+    assert_error(&["hello"], ":1:1: expected value");
+    assert_error(&["{}"], NO_HEADER);
+    assert_error(
         &[r#"{"format":"x","version":1}"#],
         ":1:1: the format is `x`, not `gatehouse-history`",
     );
-    check(&[INVOKE], NO_HEADER);
-    check(
+    assert_error(&[INVOKE], NO_HEADER);
+    assert_error(
         &[&HEADER.replace(r#""members":3"#, r#""members":0"#)],
         ":1:88: members: 1 to 1000, not 0",
     );
@@ -299,7 +305,7 @@ fn a_file_that_is_no_history_is_refused() {
 }
 
 #[test]
-fn header_values_that_cannot_be_are_refused() {
+fn invalid_header_values_are_rejected() {
     let rows = [
         (
             r#""bug":null,"tokens":{"ttl_ms":0}"#,
@@ -326,53 +332,55 @@ fn header_values_that_cannot_be_are_refused() {
         let name = format!("\"{field}\":");
         let value = header.find(&name).unwrap() + name.len();
         let blanks = header[value..].len() - header[value..].trim_start().len();
-        let place = format!(":1:{}: ", value + blanks + 1);
-        assert!(text.starts_with(&format!("{place}{expected}")), "{text}");
+        let position = format!(":1:{}: ", value + blanks + 1);
+        assert!(text.starts_with(&format!("{position}{expected}")), "{text}");
     }
 }
 
 #[test]
-fn an_objection_to_the_header_is_a_defect_at_its_field() {
-    let object = |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
+fn failed_header_check_is_reported_at_its_field() {
+    let check_header =
+        |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
     for (value, name) in [("\"x\"", "x"), (" \"y/a\"", "y/a")] {
         let header = HEADER.replace("null", value);
         let text = format!("{header}\n{{\"end\":0}}\n");
-        let found = load_history_from(Path::new("h"), text.as_bytes(), &object).unwrap_err();
+        let failure =
+            load_history_from(Path::new("h"), text.as_bytes(), &check_header).unwrap_err();
         let column = header.find(value.trim_start()).unwrap() + 1;
-        assert_eq!(found.to_string(), format!("h:1:{column}: bug: no {name}"));
+        assert_eq!(failure.to_string(), format!("h:1:{column}: bug: no {name}"));
         assert!(load_history_from(Path::new("h"), text.as_bytes(), &|_| None).is_ok());
     }
 }
 
 #[test]
-fn the_column_is_that_of_the_field_and_not_of_a_like_text() {
+fn column_of_ignores_strings_that_look_like_the_field_name() {
     let line = r#"{"client":"member","what":"\"member\":1","member" : 7}"#;
     assert_eq!(column_of(line, "member"), line.find('7').map(|at| at + 1));
     assert_eq!(column_of(line, "call"), None);
 }
 
 #[test]
-fn a_newer_version_is_refused_by_its_number() {
+fn unsupported_format_version_is_rejected() {
     let newer = HEADER.replace(r#""version":1"#, r#""version":2,"more":true"#);
-    check(
+    assert_error(
         &[&newer],
         ":1:1: the file has format version 2, this program reads up to 1",
     );
     let zero = HEADER.replace(r#""version":1"#, r#""version":0"#);
-    check(&[&zero], ":1:1: version 0 has never existed");
+    assert_error(&[&zero], ":1:1: version 0 has never existed");
 }
 
 #[test]
-fn a_file_that_was_cut_off_is_refused() {
-    check(
+fn truncated_file_or_wrong_trailer_is_rejected() {
+    assert_error(
         &[HEADER, INVOKE, RETURN],
         ":3:1: the last line is missing, which says how many events there are: the file was cut off",
     );
-    check(
+    assert_error(
         &[HEADER, INVOKE, r#"{"end":2}"#],
         ":3:1: the file says that it has 2 events, but it has 1",
     );
-    check(
+    assert_error(
         &[HEADER, INVOKE, r#"{"end":1}"#, RETURN],
         ":4:1: a line after the last one",
     );
@@ -389,9 +397,9 @@ fn a_file_that_was_cut_off_is_refused() {
 }
 
 #[test]
-fn a_bad_line_is_named() {
-    check(&[HEADER, ""], ":2:1: the line is empty");
-    check(&[HEADER, INVOKE, "{"], ":3:1: EOF while parsing an object");
+fn malformed_line_is_reported_with_its_line_number() {
+    assert_error(&[HEADER, ""], ":2:1: the line is empty");
+    assert_error(&[HEADER, INVOKE, "{"], ":3:1: EOF while parsing an object");
     let unknown = INVOKE.replace("auth-enable", "auth-explode");
     let text = error(format!("{HEADER}\n{unknown}\n").as_bytes());
     assert!(text.starts_with(":2:"), "{text}");
@@ -404,7 +412,7 @@ fn event(text: &str) -> String {
 }
 
 #[test]
-fn fields_that_an_event_does_not_have_are_refused() {
+fn events_with_missing_unknown_or_invalid_fields_are_rejected() {
     let rows = [
         (
             r#""healed","member":1"#,
@@ -433,18 +441,18 @@ fn fields_that_an_event_does_not_have_are_refused() {
         ),
     ];
     for (text, expected) in rows {
-        check(&[HEADER, INVOKE, &event(text)], expected);
+        assert_error(&[HEADER, INVOKE, &event(text)], expected);
     }
 }
 
 /// Asserts that the last line is rejected with `expected`, at the column of the value of `field`.
 #[track_caller]
-fn refused(lines: &[&str], field: &str, expected: &str) {
+fn assert_rejected_at(lines: &[&str], field: &str, expected: &str) {
     let last = lines.last().unwrap();
     let name = format!("\"{field}\":");
     let column = last.find(&name).unwrap() + name.len() + 1;
     let expected = format!(":{}:{column}: {expected}", lines.len() + 1);
-    check(&[&[HEADER], lines].concat(), &expected);
+    assert_error(&[&[HEADER], lines].concat(), &expected);
 }
 
 fn invoke(call: u64, client: &str, more: &str) -> String {
@@ -460,7 +468,7 @@ fn login() -> String {
 }
 
 #[test]
-fn calls_out_of_order_are_refused() {
+fn calls_out_of_order_are_rejected() {
     let early = r#"{"at_us":4,"event":"healed"}"#;
     let odd = INVOKE.replace(
         r#"{"do":"auth-enable"}"#,
@@ -502,12 +510,12 @@ fn calls_out_of_order_are_refused() {
         ),
     ];
     for (lines, field, expected) in rows {
-        refused(lines, field, expected);
+        assert_rejected_at(lines, field, expected);
     }
 }
 
 #[test]
-fn records_that_fit_to_no_call_are_refused() {
+fn member_records_that_match_no_call_are_rejected() {
     let proposed = event(r#""proposed","member":2,"call":1,"request_id":9"#);
     let served = event(r#""served","member":2,"call":1,"index":9"#);
     let applied = event(
@@ -551,12 +559,12 @@ fn records_that_fit_to_no_call_are_refused() {
         ),
     ];
     for (lines, field, expected) in rows {
-        refused(lines, field, expected);
+        assert_rejected_at(lines, field, expected);
     }
 }
 
 #[test]
-fn a_missing_file_is_named() {
+fn error_for_missing_file_includes_its_path() {
     let text = load_history("/nonexistent/h.jsonl")
         .unwrap_err()
         .to_string();
@@ -564,7 +572,7 @@ fn a_missing_file_is_named() {
 }
 
 #[test]
-fn a_line_without_an_end_is_refused_before_it_fills_the_memory() {
+fn line_over_the_length_limit_is_rejected() {
     let long = "é".repeat(LINE_BYTES_MAX);
     let text = error(format!("{HEADER}\n{long}\n").as_bytes());
     assert_eq!(

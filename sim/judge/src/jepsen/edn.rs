@@ -3,7 +3,7 @@
 //! A library is not used for two reasons: each value must carry its position for error messages, and nesting must be
 //! limited so that no file can overflow the stack.
 
-use super::flaw::Flaw;
+use super::parse_error::ParseError;
 use std::borrow::Cow;
 
 /// Maximum nesting depth of forms. Events need three or four levels.
@@ -11,41 +11,41 @@ const DEPTH_MAX: usize = 100;
 
 /// An EDN value and the byte offset at which it starts.
 #[derive(Debug)]
-pub(super) struct Form<'t> {
+pub(super) struct EdnForm<'t> {
     pub(super) at: usize,
-    pub(super) kind: Kind<'t>,
+    pub(super) kind: EdnValue<'t>,
 }
 
 /// Type and content of an EDN value.
 #[derive(Debug)]
-pub(super) enum Kind<'t> {
+pub(super) enum EdnValue<'t> {
     /// A number, keyword, symbol, character or `nil`.
     Word(&'t str),
     /// A quoted string.
     Text(Cow<'t, str>),
     /// A vector or a list.
-    List(Vec<Form<'t>>),
-    Set(Vec<Form<'t>>),
-    Map(Vec<(Form<'t>, Form<'t>)>),
+    List(Vec<EdnForm<'t>>),
+    Set(Vec<EdnForm<'t>>),
+    Map(Vec<(EdnForm<'t>, EdnForm<'t>)>),
 }
 
-impl Form<'_> {
+impl EdnForm<'_> {
     /// Returns a canonical text of the value. Two values have the same text exactly if they are equal.
     pub(super) fn canonical(&self) -> Cow<'_, str> {
         let sorted = |mut parts: Vec<String>| {
             parts.sort_unstable();
             parts.join(" ")
         };
-        let all = |forms: &[Form<'_>]| -> Vec<String> {
+        let all = |forms: &[EdnForm<'_>]| -> Vec<String> {
             let texts = forms.iter().map(|form| form.canonical().into_owned());
             texts.collect()
         };
         match &self.kind {
-            Kind::Word(word) => Cow::Borrowed(plain_number(word)),
-            Kind::Text(text) => Cow::Owned(format!("\"{}\"", text.escape_debug())),
-            Kind::List(forms) => Cow::Owned(format!("[{}]", all(forms).join(" "))),
-            Kind::Set(forms) => Cow::Owned(format!("#{{{}}}", sorted(all(forms)))),
-            Kind::Map(pairs) => {
+            EdnValue::Word(word) => Cow::Borrowed(normalise_number(word)),
+            EdnValue::Text(text) => Cow::Owned(format!("\"{}\"", text.escape_debug())),
+            EdnValue::List(forms) => Cow::Owned(format!("[{}]", all(forms).join(" "))),
+            EdnValue::Set(forms) => Cow::Owned(format!("#{{{}}}", sorted(all(forms)))),
+            EdnValue::Map(pairs) => {
                 let pairs = pairs
                     .iter()
                     .map(|(key, value)| format!("{} {}", key.canonical(), value.canonical()));
@@ -56,12 +56,12 @@ impl Form<'_> {
 
     /// Returns whether the value is `nil`.
     pub(super) fn is_nil(&self) -> bool {
-        matches!(self.kind, Kind::Word("nil"))
+        matches!(self.kind, EdnValue::Word("nil"))
     }
 }
 
 /// Normalises an integer, so that `3N` and `+3` become `3`. Returns any other word unchanged.
-fn plain_number(word: &str) -> &str {
+fn normalise_number(word: &str) -> &str {
     let digits = word.strip_suffix('N').unwrap_or(word);
     let digits = digits.strip_prefix('+').unwrap_or(digits);
     let is_number = |text: &str| {
@@ -72,25 +72,25 @@ fn plain_number(word: &str) -> &str {
 }
 
 /// Parses EDN forms one after another.
-pub(super) struct Reader<'t> {
+pub(super) struct EdnReader<'t> {
     text: &'t str,
     at: usize,
     /// Current nesting depth.
     depth: usize,
 }
 
-impl<'t> Reader<'t> {
+impl<'t> EdnReader<'t> {
     /// Creates a reader that starts at byte offset `at` of `text`.
-    pub(super) fn new(text: &'t str, at: usize) -> Reader<'t> {
+    pub(super) fn new(text: &'t str, at: usize) -> EdnReader<'t> {
         let depth = 0;
-        Reader { text, at, depth }
+        EdnReader { text, at, depth }
     }
 
     /// Skips whitespace, comments and discarded forms, and returns the offset and value of the next byte.
     ///
     /// # Errors
     /// Returns an error if `#_` is not followed by a valid form.
-    pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, Flaw> {
+    pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, ParseError> {
         loop {
             let rest = &self.text[self.at..];
             let space = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
@@ -106,7 +106,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Consumes the byte that [`peek`](Reader::peek) returned.
+    /// Consumes the byte that [`peek`](EdnReader::peek) returned.
     pub(super) fn skip_one(&mut self) {
         self.at += 1;
     }
@@ -115,10 +115,10 @@ impl<'t> Reader<'t> {
     ///
     /// # Errors
     /// Returns an error if the form is missing, malformed or nested too deeply.
-    pub(super) fn form(&mut self) -> Result<Form<'t>, Flaw> {
+    pub(super) fn form(&mut self) -> Result<EdnForm<'t>, ParseError> {
         if self.depth == DEPTH_MAX {
             let what = format!("more than {DEPTH_MAX} values within each other");
-            return Err(Flaw::new(self.at, what));
+            return Err(ParseError::new(self.at, what));
         }
         self.depth += 1;
         let form = self.any_form()?;
@@ -126,20 +126,20 @@ impl<'t> Reader<'t> {
         Ok(form)
     }
 
-    fn any_form(&mut self) -> Result<Form<'t>, Flaw> {
+    fn any_form(&mut self) -> Result<EdnForm<'t>, ParseError> {
         let Some((at, byte)) = self.peek()? else {
-            return Err(Flaw::new(self.at, "a value is missing here"));
+            return Err(ParseError::new(self.at, "a value is missing here"));
         };
         let kind = match byte {
             b'"' => self.quoted(at)?,
-            b'[' => Kind::List(self.all_until(b']', 1)?),
-            b'(' => Kind::List(self.all_until(b')', 1)?),
+            b'[' => EdnValue::List(self.forms_until(b']', 1)?),
+            b'(' => EdnValue::List(self.forms_until(b')', 1)?),
             b'{' => self.map(at)?,
             b']' | b')' | b'}' => {
                 let what = format!("`{}` closes nothing", char::from(byte));
-                return Err(Flaw::new(at, what));
+                return Err(ParseError::new(at, what));
             }
-            b'#' if self.text[at..].starts_with("#{") => Kind::Set(self.all_until(b'}', 2)?),
+            b'#' if self.text[at..].starts_with("#{") => EdnValue::Set(self.forms_until(b'}', 2)?),
             b'#' if self.text[at..].starts_with("#\"") => {
                 self.at += 1;
                 self.quoted(at)?
@@ -149,13 +149,13 @@ impl<'t> Reader<'t> {
                 self.word();
                 return self.form();
             }
-            _ => Kind::Word(self.word()),
+            _ => EdnValue::Word(self.word()),
         };
-        Ok(Form { at, kind })
+        Ok(EdnForm { at, kind })
     }
 
     /// Parses the forms up to the closing bracket `close`. `open` is the length of the opening delimiter in bytes.
-    fn all_until(&mut self, close: u8, open: usize) -> Result<Vec<Form<'t>>, Flaw> {
+    fn forms_until(&mut self, close: u8, open: usize) -> Result<Vec<EdnForm<'t>>, ParseError> {
         let begin = self.at;
         self.at += open;
         let mut forms = Vec::new();
@@ -166,63 +166,63 @@ impl<'t> Reader<'t> {
                     return Ok(forms);
                 }
                 Some(_) => forms.push(self.form()?),
-                None => return Err(Flaw::unclosed(begin)),
+                None => return Err(ParseError::unclosed(begin)),
             }
         }
     }
 
-    fn map(&mut self, at: usize) -> Result<Kind<'t>, Flaw> {
-        let mut forms = self.all_until(b'}', 1)?.into_iter();
+    fn map(&mut self, at: usize) -> Result<EdnValue<'t>, ParseError> {
+        let mut forms = self.forms_until(b'}', 1)?.into_iter();
         let mut pairs = Vec::with_capacity(forms.len() / 2);
         while let Some(key) = forms.next() {
             let Some(value) = forms.next() else {
                 let what = format!("`{}` has no value in this map", key.canonical());
-                return Err(Flaw::new(key.at.max(at), what));
+                return Err(ParseError::new(key.at.max(at), what));
             };
             pairs.push((key, value));
         }
-        Ok(Kind::Map(pairs))
+        Ok(EdnValue::Map(pairs))
     }
 
     /// Parses a quoted string. The next byte must be its opening quote.
-    fn quoted(&mut self, at: usize) -> Result<Kind<'t>, Flaw> {
+    fn quoted(&mut self, at: usize) -> Result<EdnValue<'t>, ParseError> {
         self.at += 1;
         let begin = self.at;
-        let mut own = String::new();
-        let mut letters = self.text[begin..].char_indices();
-        while let Some((place, letter)) = letters.next() {
-            let place = begin + place;
-            match letter {
+        let mut unescaped = String::new();
+        let mut chars = self.text[begin..].char_indices();
+        while let Some((offset, ch)) = chars.next() {
+            let offset = begin + offset;
+            match ch {
                 '"' => {
-                    let end = &self.text[self.at..place];
-                    self.at = place + 1;
-                    if own.is_empty() {
-                        return Ok(Kind::Text(Cow::Borrowed(end)));
+                    let end = &self.text[self.at..offset];
+                    self.at = offset + 1;
+                    if unescaped.is_empty() {
+                        return Ok(EdnValue::Text(Cow::Borrowed(end)));
                     }
-                    own.push_str(end);
-                    return Ok(Kind::Text(Cow::Owned(own)));
+                    unescaped.push_str(end);
+                    return Ok(EdnValue::Text(Cow::Owned(unescaped)));
                 }
                 '\\' => {
-                    own.push_str(&self.text[self.at..place]);
-                    let escaped = letters.next().map(|(_, letter)| letter);
-                    let letter = match escaped {
+                    unescaped.push_str(&self.text[self.at..offset]);
+                    let escaped = chars.next().map(|(_, ch)| ch);
+                    let ch = match escaped {
                         Some('n') => '\n',
                         Some('t') => '\t',
                         Some('r') => '\r',
                         Some('b') => '\u{8}',
                         Some('f') => '\u{c}',
                         Some('u') => {
-                            let digits = letters.by_ref().take(4).map(|(_, digit)| digit);
+                            let digits = chars.by_ref().take(4).map(|(_, digit)| digit);
                             let digits: String = digits.collect();
                             let number = u32::from_str_radix(&digits, 16).ok();
-                            let letter = number.and_then(char::from_u32);
-                            letter.ok_or_else(|| Flaw::new(place, "no letter has this number"))?
+                            let ch = number.and_then(char::from_u32);
+                            ch.ok_or_else(|| ParseError::new(offset, "no letter has this number"))?
                         }
                         Some(same) => same,
                         None => break,
                     };
-                    own.push(letter);
-                    self.at = letters
+                    unescaped.push(ch);
+                    self.at = chars
                         .clone()
                         .next()
                         .map_or(self.text.len(), |(next, _)| begin + next);
@@ -230,17 +230,17 @@ impl<'t> Reader<'t> {
                 _ => {}
             }
         }
-        Err(Flaw::unclosed(at))
+        Err(ParseError::unclosed(at))
     }
 
     /// Consumes the characters up to the next whitespace or delimiter, and at least one.
     fn word(&mut self) -> &'t str {
         let rest = &self.text[self.at..];
-        let ends = |letter: char| letter.is_whitespace() || ",;\"()[]{}".contains(letter);
+        let ends = |ch: char| ch.is_whitespace() || ",;\"()[]{}".contains(ch);
         // A character literal is a backslash followed by any character, even a delimiter.
         let first = if rest.starts_with('\\') { 2 } else { 1 };
-        let mut letters = rest.char_indices().skip(first);
-        let end = letters.find(|(_, letter)| ends(*letter));
+        let mut chars = rest.char_indices().skip(first);
+        let end = chars.find(|(_, ch)| ends(*ch));
         let end = end.map_or(rest.len(), |(end, _)| end);
         self.at += end;
         &rest[..end]

@@ -1,21 +1,21 @@
 //! A Jepsen event, in the form common to EDN and log input.
 
-use super::edn::{Form, Kind};
-use super::flaw::Flaw;
+use super::edn::{EdnForm, EdnValue};
+use super::parse_error::ParseError;
 use std::borrow::Cow;
 
 /// The invocation or completion of a call by a process.
 #[derive(Debug)]
-pub(super) struct Event<'t> {
+pub(super) struct JepsenEvent<'t> {
     /// Byte offset at which the event starts.
     pub(super) at: usize,
     pub(super) process: Cow<'t, str>,
-    pub(super) stage: Stage,
+    pub(super) stage: EventType,
     /// Name of the function (`:f`) without its colon, such as `read`.
     pub(super) f: Cow<'t, str>,
     pub(super) f_at: usize,
-    pub(super) key: Option<Form<'t>>,
-    pub(super) value: Option<Form<'t>>,
+    pub(super) key: Option<EdnForm<'t>>,
+    pub(super) value: Option<EdnForm<'t>>,
     /// Number of times the register had been changed, if the value included a version.
     pub(super) version: Option<u64>,
     /// The event's `:index`, its position in the original history.
@@ -24,7 +24,7 @@ pub(super) struct Event<'t> {
 
 /// The `:type` of a Jepsen event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum EventType {
     /// The call was invoked.
     Invoke,
     /// The call succeeded.
@@ -37,49 +37,49 @@ pub(super) enum Stage {
 
 /// Returns the text of a keyword (without its colon), symbol, number or string. `of` names the field in the error
 /// message.
-pub(super) fn name<'t>(form: Form<'t>, of: &str) -> Result<Cow<'t, str>, Flaw> {
+pub(super) fn name<'t>(form: EdnForm<'t>, of: &str) -> Result<Cow<'t, str>, ParseError> {
     match form.kind {
-        Kind::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
-        Kind::Text(text) => Ok(text),
-        _ => Err(Flaw::new(form.at, format!("`{of}` is no name"))),
+        EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
+        EdnValue::Text(text) => Ok(text),
+        _ => Err(ParseError::new(form.at, format!("`{of}` is no name"))),
     }
 }
 
-impl Stage {
+impl EventType {
     /// Parses the value of `:type`.
-    pub(super) fn of(form: Form<'_>) -> Result<Stage, Flaw> {
+    pub(super) fn of(form: EdnForm<'_>) -> Result<EventType, ParseError> {
         let at = form.at;
         let name = name(form, ":type")?;
         match name.as_ref() {
-            "invoke" => Ok(Stage::Invoke),
-            "ok" => Ok(Stage::Ok),
-            "fail" => Ok(Stage::Fail),
-            "info" => Ok(Stage::Info),
+            "invoke" => Ok(EventType::Invoke),
+            "ok" => Ok(EventType::Ok),
+            "fail" => Ok(EventType::Fail),
+            "info" => Ok(EventType::Info),
             other => {
                 let other = other.escape_debug();
                 let what = format!("`:{other}` is none of :invoke, :ok, :fail and :info");
-                Err(Flaw::new(at, what))
+                Err(ParseError::new(at, what))
             }
         }
     }
 }
 
-impl<'t> Event<'t> {
+impl<'t> JepsenEvent<'t> {
     /// Returns the event's `:value`, which was written or read.
     ///
     /// # Errors
     /// Returns an error if the event has no `:value`.
-    pub(super) fn told(&self) -> Result<&Form<'t>, Flaw> {
-        let missing = || Flaw::new(self.at, "the event has no `:value`");
+    pub(super) fn required_value(&self) -> Result<&EdnForm<'t>, ParseError> {
+        let missing = || ParseError::new(self.at, "the event has no `:value`");
         self.value.as_ref().ok_or_else(missing)
     }
 
     /// Parses an event from an EDN map. Returns `None` for an event of the nemesis.
-    pub(super) fn of(form: Form<'t>) -> Result<Option<Event<'t>>, Flaw> {
+    pub(super) fn of(form: EdnForm<'t>) -> Result<Option<JepsenEvent<'t>>, ParseError> {
         let at = form.at;
-        let Kind::Map(pairs) = form.kind else {
-            let what = format!("an event is a map, not `{}`", short(&form.canonical()));
-            return Err(Flaw::new(at, what));
+        let EdnValue::Map(pairs) = form.kind else {
+            let what = format!("an event is a map, not `{}`", abbreviate(&form.canonical()));
+            return Err(ParseError::new(at, what));
         };
         const NAMES: [&str; 6] = ["process", "type", "f", "key", "value", "index"];
         let mut fields = [const { None }; NAMES.len()];
@@ -88,19 +88,22 @@ impl<'t> Event<'t> {
             let key = name(key, "this key of an event")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_some_and(|field| fields[field].replace(value).is_some()) {
-                return Err(Flaw::new(key_at, format!("`:{key}` stands there twice")));
+                return Err(ParseError::new(
+                    key_at,
+                    format!("`:{key}` stands there twice"),
+                ));
             }
         }
         let [process, stage, f, key, value, index] = fields;
-        let missing = |name: &str| Flaw::new(at, format!("the event has no `:{name}`"));
+        let missing = |name: &str| ParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, ":process")?;
         if process == "nemesis" {
             return Ok(None);
         }
-        let stage = Stage::of(stage.ok_or_else(|| missing("type"))?)?;
+        let stage = EventType::of(stage.ok_or_else(|| missing("type"))?)?;
         let f = f.ok_or_else(|| missing("f"))?;
         let index = index.and_then(|index| index.canonical().parse().ok());
-        Ok(Some(Event {
+        Ok(Some(JepsenEvent {
             at,
             process,
             stage,
@@ -115,10 +118,10 @@ impl<'t> Event<'t> {
 }
 
 /// Escapes a text and truncates it for use in an error message.
-pub(super) fn short(text: &str) -> String {
-    const LETTERS_MAX: usize = 40;
-    let mut letters = text.chars();
-    let few: String = letters.by_ref().take(LETTERS_MAX).collect();
-    let dots = if letters.next().is_some() { "…" } else { "" };
-    format!("{}{dots}", few.escape_debug())
+pub(super) fn abbreviate(text: &str) -> String {
+    const CHARS_MAX: usize = 40;
+    let mut chars = text.chars();
+    let prefix: String = chars.by_ref().take(CHARS_MAX).collect();
+    let dots = if chars.next().is_some() { "…" } else { "" };
+    format!("{}{dots}", prefix.escape_debug())
 }

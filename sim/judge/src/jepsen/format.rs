@@ -1,9 +1,9 @@
 //! Jepsen's history formats and their detection.
 
-use super::edn::Reader;
-use super::event::Event;
-use super::flaw::Flaw;
+use super::edn::EdnReader;
+use super::event::JepsenEvent;
 use super::log;
+use super::parse_error::ParseError;
 
 /// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,18 +18,18 @@ impl Format {
     /// Detects the format from the start of a text. Returns `None` if it is neither EDN nor a Jepsen log.
     pub fn of(text: &str) -> Option<Format> {
         let begins_log = |line: &str| line.contains(log::LOGGER);
-        if text.lines().take(LINES_SEEN).any(begins_log) {
+        if text.lines().take(DETECTION_LINES).any(begins_log) {
             return Some(Format::Log);
         }
-        let (at, byte) = Reader::new(text, 0).peek().ok()??;
+        let (at, byte) = EdnReader::new(text, 0).peek().ok()??;
         // A JSON object starts with a quoted name, which distinguishes it from an EDN map.
-        let mut letters = text[at..].chars().filter(|letter| !letter.is_whitespace());
-        let second = letters.nth(1);
+        let mut chars = text[at..].chars().filter(|ch| !ch.is_whitespace());
+        let second = chars.nth(1);
         let is_edn = match byte {
             b'{' => matches!(second, Some(':' | '}')),
             b'[' | b'(' => matches!(second, Some('{' | '#' | ';' | ']' | ')')),
             // A tagged map, such as `#jepsen.history.Op{`.
-            b'#' => second.is_some_and(|letter| letter.is_ascii_alphabetic()),
+            b'#' => second.is_some_and(|ch| ch.is_ascii_alphabetic()),
             _ => false,
         };
         is_edn.then_some(Format::Edn)
@@ -44,7 +44,7 @@ impl Format {
     }
 
     /// Parses the events of a text in this format.
-    pub(super) fn events(self, text: &str) -> Result<Vec<Event<'_>>, Flaw> {
+    pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
         match self {
             Format::Edn => edn_events(text),
             Format::Log => log::events(text),
@@ -53,10 +53,10 @@ impl Format {
 }
 
 /// Number of leading lines that are searched for a Jepsen log line. Other log output may come first.
-const LINES_SEEN: usize = 100;
+const DETECTION_LINES: usize = 100;
 
-fn edn_events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
-    let mut reader = Reader::new(text, 0);
+fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
+    let mut reader = EdnReader::new(text, 0);
     let mut events = Vec::new();
     // Start offset and closing bracket of the list that holds the events, if there is one.
     let mut list: Option<(usize, u8)> = None;
@@ -66,7 +66,7 @@ fn edn_events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
             (b'(', None) => list = Some((at, b')')),
             (close, Some((_, end))) if close == end => list = None,
             _ => {
-                events.extend(Event::of(reader.form()?)?);
+                events.extend(JepsenEvent::of(reader.form()?)?);
                 continue;
             }
         }
@@ -74,6 +74,6 @@ fn edn_events(text: &str) -> Result<Vec<Event<'_>>, Flaw> {
     }
     match list {
         None => Ok(events),
-        Some((at, _)) => Err(Flaw::unclosed(at)),
+        Some((at, _)) => Err(ParseError::unclosed(at)),
     }
 }

@@ -1,42 +1,46 @@
 //! Decodes `:get`, `:put` and `:append` events as calls to a key-value store.
 
-use super::calls::{End, Language};
-use super::edn::{Form, Kind};
-use super::event::{Event, Stage};
-use super::flaw::Flaw;
+use super::calls::{Completion, EventDecoder};
+use super::edn::{EdnForm, EdnValue};
+use super::event::{EventType, JepsenEvent};
 use super::keys::key;
+use super::parse_error::ParseError;
 use crate::objects::{Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
 
 /// Decodes the events of a key-value store.
-pub(super) struct KeyValues;
+pub(super) struct KeyValueDecoder;
 
-impl Language<KeyValue> for KeyValues {
-    fn call(&self, event: &Event<'_>) -> Result<KeyValueCall, Flaw> {
+impl EventDecoder<KeyValue> for KeyValueDecoder {
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<KeyValueCall, ParseError> {
         let act = match event.f.as_ref() {
-            "put" => KeyValueAct::Put(content(event.told()?)),
-            "append" => KeyValueAct::Append(content(event.told()?)),
+            "put" => KeyValueAct::Put(content(event.required_value()?)),
+            "append" => KeyValueAct::Append(content(event.required_value()?)),
             _ => KeyValueAct::Get,
         };
         let key = key(event);
         Ok(KeyValueCall { key, act })
     }
 
-    fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<KeyValueAnswer>, Flaw> {
-        if ended.stage == Stage::Fail {
-            return Ok(End::Withdrawn);
+    fn decode_completion(
+        &self,
+        begun: &JepsenEvent<'_>,
+        ended: &JepsenEvent<'_>,
+    ) -> Result<Completion<KeyValueAnswer>, ParseError> {
+        if ended.stage == EventType::Fail {
+            return Ok(Completion::Withdrawn);
         }
-        Ok(End::Answer(match begun.f.as_ref() {
-            "get" => KeyValueAnswer::Value(content(ended.told()?)),
+        Ok(Completion::Answer(match begun.f.as_ref() {
+            "get" => KeyValueAnswer::Value(content(ended.required_value()?)),
             _ => KeyValueAnswer::Done,
         }))
     }
 }
 
 /// Converts a value to its text. `nil`, which some stores return for a missing key, becomes the empty text.
-fn content(form: &Form<'_>) -> Content {
+fn content(form: &EdnForm<'_>) -> Content {
     match &form.kind {
         _ if form.is_nil() => Content::default(),
-        Kind::Text(text) => Content::from(text.as_ref()),
+        EdnValue::Text(text) => Content::from(text.as_ref()),
         _ => Content::from(form.canonical().as_ref()),
     }
 }

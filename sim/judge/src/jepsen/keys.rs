@@ -3,18 +3,18 @@
 //! The key is either in `:key` or, for tests of many objects at once (`jepsen.independent`), the first element of a
 //! `[key value]` pair in `:value`.
 
-use super::edn::{Form, Kind};
-use super::event::{Event, Stage};
+use super::edn::{EdnForm, EdnValue};
+use super::event::{EventType, JepsenEvent};
 use crate::text::Text;
 
 /// Splits every event's value into a key and a value, if all values are such pairs.
-pub(super) fn take_apart(events: &mut [Event<'_>]) {
+pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     if events.is_empty() || !events.iter().all(is_keyed) {
         return;
     }
     for event in events {
         let value = event.value.take().map(|form| form.kind);
-        if let Some(Kind::List(mut pair)) = value {
+        if let Some(EdnValue::List(mut pair)) = value {
             event.value = pair.pop();
             event.key = pair.pop();
         }
@@ -25,29 +25,29 @@ pub(super) fn take_apart(events: &mut [Event<'_>]) {
 ///
 /// The value of a compare-and-set is already a pair, so with a key it is a nested pair. `:fail` and `:info` events
 /// often have no usable value.
-fn is_keyed(event: &Event<'_>) -> bool {
-    let says_little = matches!(event.stage, Stage::Fail | Stage::Info);
+fn is_keyed(event: &JepsenEvent<'_>) -> bool {
+    let may_lack_value = matches!(event.stage, EventType::Fail | EventType::Info);
     match event.value.as_ref().and_then(pair) {
         Some([_, value]) => {
-            let is_cas = event.f == "cas" && event.stage == Stage::Invoke;
+            let is_cas = event.f == "cas" && event.stage == EventType::Invoke;
             event.key.is_none() && (!is_cas || pair(value).is_some())
         }
-        None => says_little,
+        None => may_lack_value,
     }
 }
 
-fn pair<'f, 't>(form: &'f Form<'t>) -> Option<&'f [Form<'t>; 2]> {
+fn pair<'f, 't>(form: &'f EdnForm<'t>) -> Option<&'f [EdnForm<'t>; 2]> {
     match &form.kind {
-        Kind::List(forms) => forms.as_slice().try_into().ok(),
+        EdnValue::List(forms) => forms.as_slice().try_into().ok(),
         _ => None,
     }
 }
 
 /// Returns the event's key for the models, or the empty text if the history has only one object.
-pub(super) fn key(event: &Event<'_>) -> Text {
+pub(super) fn key(event: &JepsenEvent<'_>) -> Text {
     match &event.key {
-        Some(Form {
-            kind: Kind::Text(text),
+        Some(EdnForm {
+            kind: EdnValue::Text(text),
             ..
         }) => Text::from(text.as_ref()),
         Some(key) => Text::from(key.canonical().as_ref()),

@@ -17,12 +17,12 @@
 mod calls;
 mod edn;
 mod event;
-mod flaw;
 mod format;
 mod key_value;
 mod keys;
 mod log;
 mod object;
+mod parse_error;
 mod recording;
 mod register;
 mod versions;

@@ -1,7 +1,7 @@
 //! The types of object that a Jepsen history can describe, and their detection from the calls.
 
-use super::event::{Event, Stage};
-use super::flaw::Flaw;
+use super::event::{EventType, JepsenEvent};
+use super::parse_error::ParseError;
 
 /// Type of the object that the clients called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +37,10 @@ impl Object {
     }
 
     /// Returns the first object type that supports the largest number of the events.
-    pub(super) fn guess(events: &[Event<'_>]) -> Object {
+    pub(super) fn guess(events: &[JepsenEvent<'_>]) -> Object {
         let unknown = |object: &Object| {
             let functions = object.functions();
-            let known = |event: &&Event<'_>| functions.contains(&event.f.as_ref());
+            let known = |event: &&JepsenEvent<'_>| functions.contains(&event.f.as_ref());
             events.len() - events.iter().filter(known).count()
         };
         let best = Object::ALL.into_iter().min_by_key(unknown);
@@ -51,12 +51,12 @@ impl Object {
     ///
     /// # Errors
     /// Returns an error for the first unsupported call.
-    pub(super) fn takes(self, events: &[Event<'_>]) -> Result<(), Flaw> {
+    pub(super) fn check_supports(self, events: &[JepsenEvent<'_>]) -> Result<(), ParseError> {
         let functions = self.functions();
-        let is_foreign = |event: &&Event<'_>| {
-            event.stage == Stage::Invoke && !functions.contains(&event.f.as_ref())
+        let is_unsupported = |event: &&JepsenEvent<'_>| {
+            event.stage == EventType::Invoke && !functions.contains(&event.f.as_ref())
         };
-        let Some(event) = events.iter().find(is_foreign) else {
+        let Some(event) = events.iter().find(is_unsupported) else {
             return Ok(());
         };
         let f = event.f.escape_debug();
@@ -71,6 +71,6 @@ impl Object {
             self.name(),
             functions.join(", :")
         );
-        Err(Flaw::new(event.f_at, what))
+        Err(ParseError::new(event.f_at, what))
     }
 }

@@ -1,13 +1,13 @@
 //! Loads and checks a history recorded by another system.
 
-use super::calls::history;
-use super::flaw::Flaw;
+use super::calls::build_history;
 use super::format::Format;
-use super::key_value::KeyValues;
-use super::keys::take_apart;
+use super::key_value::KeyValueDecoder;
+use super::keys::split_keys;
 use super::object::Object;
-use super::register::Registers;
-use super::versions::{self, VersionedRegisters};
+use super::parse_error::ParseError;
+use super::register::RegisterDecoder;
+use super::versions::{self, VersionedRegisterDecoder};
 use crate::history_file::HistoryError;
 use crate::linearizability::{BUDGET, History, check, check_briefly};
 use crate::objects::{KeyValue, Register, VersionedRegister};
@@ -24,10 +24,10 @@ pub struct Recording {
     pub format: Format,
     /// Type of the object against whose model the history is checked.
     pub object: Object,
-    calls: Calls,
+    calls: TypedHistory,
 }
 
-enum Calls {
+enum TypedHistory {
     Register(History<Register>),
     Versioned(History<VersionedRegister>),
     KeyValue(History<KeyValue>),
@@ -52,40 +52,40 @@ impl Recording {
         })?;
         if bytes.len() as u64 > BYTES_MAX {
             let what = format!("the file has more than {BYTES_MAX} bytes");
-            return Err(Flaw::new(0, what).of_file(file, ""));
+            return Err(ParseError::new(0, what).in_file(file, ""));
         }
-        let text = text(file, bytes)?;
+        let text = decode_utf8(file, bytes)?;
         // Some programs write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        parse(text, object).map_err(|flaw| flaw.of_file(file, text))
+        parse(text, object).map_err(|error| error.in_file(file, text))
     }
 
     /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
         match &self.calls {
-            Calls::Register(history) => check(&Register::default(), history),
-            Calls::Versioned(history) => check(&VersionedRegister::default(), history),
-            Calls::KeyValue(history) => check(&KeyValue, history),
+            TypedHistory::Register(history) => check(&Register::default(), history),
+            TypedHistory::Versioned(history) => check(&VersionedRegister::default(), history),
+            TypedHistory::KeyValue(history) => check(&KeyValue, history),
         }
     }
 
     /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
     pub fn judge_briefly(&self) -> VerdictKind {
         match &self.calls {
-            Calls::Register(history) => check_briefly(&Register::default(), history, BUDGET),
-            Calls::Versioned(history) => {
+            TypedHistory::Register(history) => check_briefly(&Register::default(), history, BUDGET),
+            TypedHistory::Versioned(history) => {
                 check_briefly(&VersionedRegister::default(), history, BUDGET)
             }
-            Calls::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
+            TypedHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
         }
     }
 
     /// Returns the number of calls.
     pub fn len(&self) -> usize {
         match &self.calls {
-            Calls::Register(history) => history.len(),
-            Calls::Versioned(history) => history.len(),
-            Calls::KeyValue(history) => history.len(),
+            TypedHistory::Register(history) => history.len(),
+            TypedHistory::Versioned(history) => history.len(),
+            TypedHistory::KeyValue(history) => history.len(),
         }
     }
 
@@ -95,7 +95,7 @@ impl Recording {
     }
 }
 
-fn text(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
+fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
     String::from_utf8(bytes).map_err(|error| {
         let (at, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
         let what = match bytes {
@@ -103,36 +103,36 @@ fn text(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
             _ => "not text: the bytes are not UTF-8",
         };
         let before = String::from_utf8_lossy(&bytes[..at]);
-        Flaw::new(at, what).of_file(file, &before)
+        ParseError::new(at, what).in_file(file, &before)
     })
 }
 
-fn parse(text: &str, object: Option<Object>) -> Result<Recording, Flaw> {
+fn parse(text: &str, object: Option<Object>) -> Result<Recording, ParseError> {
     if text.trim().is_empty() {
-        return Err(Flaw::new(0, "the file is empty"));
+        return Err(ParseError::new(0, "the file is empty"));
     }
     let format = Format::of(text).ok_or_else(|| {
         let what = "this is no history: neither Gatehouse's own, nor EDN, nor a log of Jepsen's";
-        Flaw::new(0, what)
+        ParseError::new(0, what)
     })?;
     let mut events = format.events(text)?;
     // If values have both a key and a version, the key comes first.
-    let mut has_versions = versions::take_off(&mut events);
+    let mut has_versions = versions::split_off(&mut events);
     if !has_versions {
-        take_apart(&mut events);
-        has_versions = versions::take_off(&mut events);
+        split_keys(&mut events);
+        has_versions = versions::split_off(&mut events);
     }
     let object = object.unwrap_or_else(|| Object::guess(&events));
-    object.takes(&events)?;
+    object.check_supports(&events)?;
     let calls = match object {
         Object::Register | Object::CasRegister if has_versions => {
-            let language = VersionedRegisters(Registers(format));
-            Calls::Versioned(history(text, &events, &language)?)
+            let decoder = VersionedRegisterDecoder(RegisterDecoder(format));
+            TypedHistory::Versioned(build_history(text, &events, &decoder)?)
         }
         Object::Register | Object::CasRegister => {
-            Calls::Register(history(text, &events, &Registers(format))?)
+            TypedHistory::Register(build_history(text, &events, &RegisterDecoder(format))?)
         }
-        Object::KeyValue => Calls::KeyValue(history(text, &events, &KeyValues)?),
+        Object::KeyValue => TypedHistory::KeyValue(build_history(text, &events, &KeyValueDecoder)?),
     };
     Ok(Recording {
         format,

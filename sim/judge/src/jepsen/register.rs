@@ -1,26 +1,26 @@
 //! Decodes `:read`, `:write` and `:cas` events as calls to registers.
 
-use super::calls::{End, Language};
-use super::edn::{Form, Kind};
-use super::event::{Event, Stage, short};
-use super::flaw::Flaw;
+use super::calls::{Completion, EventDecoder};
+use super::edn::{EdnForm, EdnValue};
+use super::event::{EventType, JepsenEvent, abbreviate};
 use super::format::Format;
 use super::keys::key;
+use super::parse_error::ParseError;
 use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::text::Text;
 
 /// Decodes the register events of a history in the given format.
-pub(super) struct Registers(pub(super) Format);
+pub(super) struct RegisterDecoder(pub(super) Format);
 
-impl Language<Register> for Registers {
-    fn call(&self, event: &Event<'_>) -> Result<RegisterCall, Flaw> {
+impl EventDecoder<Register> for RegisterDecoder {
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, ParseError> {
         let act = match event.f.as_ref() {
-            "write" => RegisterAct::Write(value(event.told()?)),
+            "write" => RegisterAct::Write(value(event.required_value()?)),
             "cas" => {
                 let Some((from, to)) = pair(event.value.as_ref()) else {
                     let at = event.value.as_ref().map_or(event.at, |value| value.at);
                     let what = "`:cas` needs what it expects and what it writes, such as [1 2]";
-                    return Err(Flaw::new(at, what));
+                    return Err(ParseError::new(at, what));
                 };
                 RegisterAct::Cas { from, to }
             }
@@ -30,41 +30,47 @@ impl Language<Register> for Registers {
         Ok(RegisterCall { key, act })
     }
 
-    fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<RegisterAnswer>, Flaw> {
-        if ended.stage == Stage::Fail {
+    fn decode_completion(
+        &self,
+        begun: &JepsenEvent<'_>,
+        ended: &JepsenEvent<'_>,
+    ) -> Result<Completion<RegisterAnswer>, ParseError> {
+        if ended.stage == EventType::Fail {
             // In a log, a failed `:cas` with only its two values means that the comparison failed.
             let compared = self.0 == Format::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
-                Some(_) => End::Answer(RegisterAnswer::Other),
-                None => End::Withdrawn,
+                Some(_) => Completion::Answer(RegisterAnswer::Other),
+                None => Completion::Withdrawn,
             });
         }
         if begun.f == "read" {
-            return Ok(End::Answer(RegisterAnswer::Value(value(ended.told()?))));
+            return Ok(Completion::Answer(RegisterAnswer::Value(value(
+                ended.required_value()?,
+            ))));
         }
         match (&begun.value, &ended.value) {
-            (Some(asked), Some(done))
-                if !done.is_nil() && asked.canonical() != done.canonical() =>
+            (Some(invoked), Some(completed))
+                if !completed.is_nil() && invoked.canonical() != completed.canonical() =>
             {
                 let what = format!(
                     "the call has begun with `{}` and ends with `{}`; what was written is what it begins with",
-                    short(&asked.canonical()),
-                    short(&done.canonical())
+                    abbreviate(&invoked.canonical()),
+                    abbreviate(&completed.canonical())
                 );
-                Err(Flaw::new(done.at, what))
+                Err(ParseError::new(completed.at, what))
             }
-            _ => Ok(End::Answer(RegisterAnswer::Done)),
+            _ => Ok(Completion::Answer(RegisterAnswer::Done)),
         }
     }
 }
 
-fn value(form: &Form<'_>) -> Text {
+fn value(form: &EdnForm<'_>) -> Text {
     form.canonical().as_ref().into()
 }
 
-fn pair(form: Option<&Form<'_>>) -> Option<(Text, Text)> {
+fn pair(form: Option<&EdnForm<'_>>) -> Option<(Text, Text)> {
     match &form?.kind {
-        Kind::List(forms) => match forms.as_slice() {
+        EdnValue::List(forms) => match forms.as_slice() {
             [from, to] => Some((value(from), value(to))),
             _ => None,
         },

@@ -2,11 +2,11 @@
 //! that time, and a small set of calls that cannot be ordered.
 
 use super::budget::Budget;
-use super::history::{End, History, Recorded};
+use super::history::{CallOutcome, History, RecordedCall};
+use super::minimise::{Counterexample, minimise};
 use super::model::Model;
-use super::part::Part;
-use super::search::{MET_MAX, Search};
-use super::shrink::{Core, shrink};
+use super::partition::Partition;
+use super::search::{PartitionSearch, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
 
 /// Maximum number of calls listed in an explanation, one per line.
@@ -17,66 +17,77 @@ const LISTED_MAX: usize = 40;
 pub(super) fn explain<M: Model>(
     model: &M,
     history: &History<M>,
-    part: &Part<'_, M>,
+    part: &Partition<'_, M>,
     blocked: usize,
     budget: Budget,
 ) -> Verdict {
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
-    let mut search = Search::new(model, part, budget).watching(blocked);
+    let mut search = PartitionSearch::new(model, part, budget).watching(blocked);
     search.run();
-    let met: Vec<String> = search
-        .met()
+    let states_seen: Vec<String> = search
+        .rejecting_states()
         .iter()
         .map(|state| model.tell_state(state))
         .collect();
     // Calls sent after the blocked call returned cannot matter.
     let end = match call.end {
-        End::Answered { event, .. } => event,
+        CallOutcome::Answered { event, .. } => event,
         _ => usize::MAX,
     };
     let ids = part.calls.iter().map(|entry| entry.id);
     let ids: Vec<usize> = ids.filter(|id| history.calls[*id].sent < end).collect();
-    let core = shrink(model, history, &ids, id);
+    let counterexample = minimise(model, history, &ids, id);
     let of_part = match model.part(&call.call) {
         "" => String::new(),
         part => format!(" to {}", part.escape_debug()),
     };
     let sentence = format!(
         "no order of the calls{of_part} explains what clients were told: {}",
-        no_place(&line(model, history, call), &met)
+        describe_blocked_call(&describe_call(model, history, call), &states_seen)
     );
-    let calls = core.ids.iter().map(|id| history.calls[*id].sent_place);
+    let calls = counterexample
+        .ids
+        .iter()
+        .map(|id| history.calls[*id].sent_position);
     Verdict {
-        explanation: listed(model, history, &core),
+        explanation: list_counterexample(model, history, &counterexample),
         ..Verdict::violation("LIN", sentence, calls.collect())
     }
 }
 
 /// Describes a call that cannot be placed, such as `client 2: read 3 (lines 3 to 6) has no place in the order: the
 /// state was 0 or 4 at that time`.
-fn no_place(call: &str, met: &[String]) -> String {
-    let states = match met {
+fn describe_blocked_call(call: &str, states_seen: &[String]) -> String {
+    let states = match states_seen {
         [] => return format!("{call} has no place in the order"),
         [one] => one.clone(),
-        [most @ .., last] if met.len() < MET_MAX => format!("{} or {last}", most.join(", ")),
-        _ => format!("{} and others", met.join(", ")),
+        [most @ .., last] if states_seen.len() < REJECTING_STATES_MAX => {
+            format!("{} or {last}", most.join(", "))
+        }
+        _ => format!("{} and others", states_seen.join(", ")),
     };
     format!("{call} has no place in the order: the state was {states} at that time")
 }
 
 /// Lists the calls of a counterexample, one per line.
-fn listed<M: Model>(model: &M, history: &History<M>, core: &Core) -> Vec<String> {
-    let count = core.ids.len();
-    let mut lines = vec![match (count, core.is_minimal) {
+fn list_counterexample<M: Model>(
+    model: &M,
+    history: &History<M>,
+    counterexample: &Counterexample,
+) -> Vec<String> {
+    let count = counterexample.ids.len();
+    let mut lines = vec![match (count, counterexample.is_minimal) {
         (1, _) => "1 call has no place:".to_owned(),
         (_, true) => format!(
             "no order explains the answers of these {count} calls; without any one of them, there is one:"
         ),
         (_, false) => format!("{count} calls cannot be put in order:"),
     }];
-    let few = core.ids.iter().take(LISTED_MAX);
-    lines.extend(few.map(|id| format!("  {}", line(model, history, &history.calls[*id]))));
+    let shown = counterexample.ids.iter().take(LISTED_MAX);
+    lines.extend(
+        shown.map(|id| format!("  {}", describe_call(model, history, &history.calls[*id]))),
+    );
     if count > LISTED_MAX {
         lines.push(format!("  and {} more", count - LISTED_MAX));
     }
@@ -84,16 +95,22 @@ fn listed<M: Model>(model: &M, history: &History<M>, core: &Core) -> Vec<String>
 }
 
 /// Describes a call with its client and position, such as `client 2: read 3 (lines 3 to 6)`.
-fn line<M: Model>(model: &M, history: &History<M>, call: &Recorded<M>) -> String {
-    let (unit, sent) = (history.unit, call.sent_place);
-    let (answer, places) = match &call.end {
+fn describe_call<M: Model>(model: &M, history: &History<M>, call: &RecordedCall<M>) -> String {
+    let (unit, sent) = (history.unit, call.sent_position);
+    let (answer, positions) = match &call.end {
         // If positions are call numbers, the request and the response have the same position.
-        End::Answered { answer, place, .. } if *place == sent => {
-            (Some(answer), format!("{unit} {sent}"))
-        }
-        End::Answered { answer, place, .. } => (Some(answer), format!("{unit}s {sent} to {place}")),
+        CallOutcome::Answered {
+            answer,
+            position: place,
+            ..
+        } if *place == sent => (Some(answer), format!("{unit} {sent}")),
+        CallOutcome::Answered {
+            answer,
+            position: place,
+            ..
+        } => (Some(answer), format!("{unit}s {sent} to {place}")),
         _ => (None, format!("{unit} {sent}")),
     };
     let what = model.tell(&call.call, answer);
-    format!("{}: {what} ({places})", call.client.escape_debug())
+    format!("{}: {what} ({positions})", call.client.escape_debug())
 }

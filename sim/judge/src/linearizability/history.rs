@@ -6,13 +6,13 @@ use crate::text::Text;
 /// A history of calls and their responses. It has no timestamps: the order in which [`invoke`](History::invoke) and
 /// [`answer`](History::answer) are called defines real time.
 pub struct History<M: Model> {
-    pub(super) calls: Vec<Recorded<M>>,
+    pub(super) calls: Vec<RecordedCall<M>>,
     /// Unit of event positions, such as `event` or `line`.
     pub(super) unit: &'static str,
     /// Number of events recorded so far.
     events: usize,
     /// Position of the next event, in `unit`s.
-    place: u64,
+    position: u64,
 }
 
 /// Handle of a call that awaits its response. If no response is recorded, the outcome is unknown: the call may have
@@ -22,22 +22,26 @@ pub struct History<M: Model> {
 pub struct Pending(usize);
 
 /// A call and its outcome, as stored in a history.
-pub(super) struct Recorded<M: Model> {
+pub(super) struct RecordedCall<M: Model> {
     pub(super) client: Text,
     pub(super) call: M::Call,
     /// Index of the invocation event, from 0. `sent_place` is the position shown to the user.
     pub(super) sent: usize,
-    pub(super) sent_place: u64,
-    pub(super) end: End<M::Answer>,
+    pub(super) sent_position: u64,
+    pub(super) end: CallOutcome<M::Answer>,
 }
 
 /// Outcome of a recorded call.
-pub(super) enum End<A> {
+pub(super) enum CallOutcome<A> {
     /// The call has no response, so it may or may not have taken effect.
     Unknown,
     /// The call returned `answer`. `event` is the index of the response event, and `place` is the position shown to the
     /// user.
-    Answered { answer: A, event: usize, place: u64 },
+    Answered {
+        answer: A,
+        event: usize,
+        position: u64,
+    },
     /// The call had no effect and reveals nothing about the state.
     Withdrawn,
 }
@@ -61,24 +65,24 @@ impl<M: Model> History<M> {
             calls: Vec::new(),
             unit,
             events: 0,
-            place: 1,
+            position: 1,
         }
     }
 
     /// Sets the position of the next event. Later events continue counting from there.
     pub fn at(&mut self, place: u64) {
-        self.place = place;
+        self.position = place;
     }
 
     /// Records that a client has sent a call.
     pub fn invoke(&mut self, client: impl Into<Text>, call: M::Call) -> Pending {
         let (sent, sent_place) = self.next_event();
-        self.calls.push(Recorded {
+        self.calls.push(RecordedCall {
             client: client.into(),
             call,
             sent,
-            sent_place,
-            end: End::Unknown,
+            sent_position: sent_place,
+            end: CallOutcome::Unknown,
         });
         Pending(self.calls.len() - 1)
     }
@@ -89,10 +93,10 @@ impl<M: Model> History<M> {
     /// Panics if `call` comes from another history and is out of range for this one.
     pub fn answer(&mut self, call: Pending, answer: M::Answer) {
         let (event, place) = self.next_event();
-        self.calls[call.0].end = End::Answered {
+        self.calls[call.0].end = CallOutcome::Answered {
             answer,
             event,
-            place,
+            position: place,
         };
     }
 
@@ -103,7 +107,7 @@ impl<M: Model> History<M> {
     /// Panics if `call` comes from another history and is out of range for this one.
     pub fn withdraw(&mut self, call: Pending) {
         self.next_event();
-        self.calls[call.0].end = End::Withdrawn;
+        self.calls[call.0].end = CallOutcome::Withdrawn;
     }
 
     /// Returns the number of calls.
@@ -117,9 +121,9 @@ impl<M: Model> History<M> {
     }
 
     fn next_event(&mut self) -> (usize, u64) {
-        let event = (self.events, self.place);
+        let event = (self.events, self.position);
         self.events += 1;
-        self.place = self.place.saturating_add(1);
+        self.position = self.position.saturating_add(1);
         event
     }
 }

@@ -6,17 +6,17 @@ const NONE: usize = usize::MAX;
 
 /// A doubly linked list of distinct indices below a bound, with constant-time removal and undo.
 #[derive(Debug)]
-pub(crate) struct List {
+pub(crate) struct IndexList {
     after: Vec<usize>,
     before: Vec<usize>,
     member: Vec<bool>,
     first: usize,
 }
 
-impl List {
+impl IndexList {
     /// Creates a list of `ids`, which must be distinct and below `bound`.
-    pub(crate) fn of(ids: &[usize], bound: usize) -> List {
-        let mut list = List {
+    pub(crate) fn of(ids: &[usize], bound: usize) -> IndexList {
+        let mut list = IndexList {
             after: vec![NONE; bound],
             before: vec![NONE; bound],
             member: vec![false; bound],
@@ -33,18 +33,18 @@ impl List {
     }
 
     /// Returns whether the list was created with `id`, even if `id` has been removed since.
-    pub(crate) fn holds(&self, id: usize) -> bool {
+    pub(crate) fn was_created_with(&self, id: usize) -> bool {
         self.member[id]
     }
 
     /// Returns the first element.
     pub(crate) fn first(&self) -> Option<usize> {
-        some(self.first)
+        to_option(self.first)
     }
 
     /// Returns the element after `id`.
     pub(crate) fn after(&self, id: usize) -> Option<usize> {
-        some(self.after[id])
+        to_option(self.after[id])
     }
 
     /// Unlinks `id`. The element keeps its own links, so that it can be restored.
@@ -57,37 +57,37 @@ impl List {
     pub(crate) fn restore(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, id);
-        if let Some(after) = some(after) {
+        if let Some(after) = to_option(after) {
             self.before[after] = id;
         }
     }
 
     fn join(&mut self, before: usize, after: usize) {
-        match some(before) {
+        match to_option(before) {
             Some(before) => self.after[before] = after,
             None => self.first = after,
         }
-        if let Some(after) = some(after) {
+        if let Some(after) = to_option(after) {
             self.before[after] = before;
         }
     }
 }
 
-fn some(id: usize) -> Option<usize> {
+fn to_option(id: usize) -> Option<usize> {
     (id != NONE).then_some(id)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::List;
+    use super::IndexList;
 
-    fn numbers(list: &List) -> Vec<usize> {
+    fn numbers(list: &IndexList) -> Vec<usize> {
         std::iter::successors(list.first(), |id| list.after(*id)).collect()
     }
 
     #[test]
-    fn what_is_taken_out_can_be_put_back() {
-        let mut list = List::of(&[4, 2, 7, 0], 9);
+    fn removed_elements_can_be_restored_in_reverse_order() {
+        let mut list = IndexList::of(&[4, 2, 7, 0], 9);
         for (taken, left) in [(4, [2, 7, 0].as_slice()), (7, &[2, 0]), (0, &[2]), (2, &[])] {
             list.remove(taken);
             assert_eq!(numbers(&list), left);
@@ -101,7 +101,7 @@ mod tests {
             list.restore(put);
             assert_eq!(numbers(&list), then);
         }
-        assert!(list.holds(7));
-        assert!(!list.holds(1));
+        assert!(list.was_created_with(7));
+        assert!(!list.was_created_with(1));
     }
 }

@@ -11,24 +11,24 @@ mod budget;
 mod explain;
 mod history;
 mod list;
+mod minimise;
 mod model;
-mod part;
+mod partition;
 mod search;
-mod shrink;
 
 #[cfg(test)]
 mod tests;
 
 pub use budget::Budget;
 pub use history::{History, Pending};
-pub(crate) use list::List;
+pub(crate) use list::IndexList;
 pub use model::Model;
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
-use part::{Part, by_part};
-use search::{Found, Search};
-use shrink::lone;
+use minimise::find_impossible_response;
+use partition::{Partition, group_by_part};
+use search::{PartitionResult, PartitionSearch};
 
 /// Default budget of [`check`]. It allows a few seconds and a few hundred megabytes per history.
 pub const BUDGET: Budget = Budget {
@@ -38,9 +38,9 @@ pub const BUDGET: Budget = Budget {
 
 /// Step limit of the first search of each partition. Most violations show up quickly, so a small limit keeps one hard
 /// partition from hiding them.
-const GLANCE: u64 = 4_000;
+const FIRST_ROUND_STEPS: u64 = 4_000;
 /// Factor by which the step limit grows in each further round.
-const LONGER: u64 = 4;
+const STEP_GROWTH_FACTOR: u64 = 4;
 
 /// Checks whether a history is linearizable and, if it is not, reports the calls that cannot be ordered.
 ///
@@ -52,20 +52,22 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
 
 /// Checks a history like [`check`], with the given budget.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
-    let parts = parts(model, history);
-    match settle(model, history, &parts, budget) {
-        Settled::Ordered => Verdict::ok(),
-        Settled::Lone { ids, id } => {
-            let part = Part::new(model, history, &ids, |other| other == id);
+    let parts = partitions(model, history);
+    match search_partitions(model, history, &parts, budget) {
+        CheckOutcome::Linearizable => Verdict::ok(),
+        CheckOutcome::ImpossibleResponse { ids, id } => {
+            let part = Partition::new(model, history, &ids, |other| other == id);
             let blocked = ids.iter().position(|other| *other == id);
             explain(model, history, &part, blocked.unwrap_or_default(), budget)
         }
-        Settled::Impossible { part, blocked } => explain(model, history, part, blocked, budget),
-        Settled::Silent => {
+        CheckOutcome::NotLinearizable { part, blocked } => {
+            explain(model, history, part, blocked, budget)
+        }
+        CheckOutcome::NoResponses => {
             let sentence = "no call was answered in a way that says anything";
             undecided("history", sentence.to_owned())
         }
-        Settled::Open(part) => {
+        CheckOutcome::OverBudget(part) => {
             let of_part = match model.part(part.calls[0].call) {
                 "" => String::new(),
                 part => format!(" to {}", part.escape_debug()),
@@ -81,76 +83,83 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
 
 /// Checks a history and returns only the kind of the verdict. Explaining a violation can take longer than finding it.
 pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) -> VerdictKind {
-    match settle(model, history, &parts(model, history), budget) {
-        Settled::Ordered => VerdictKind::Ok,
-        Settled::Impossible { .. } | Settled::Lone { .. } => VerdictKind::Violation,
-        Settled::Silent | Settled::Open(_) => VerdictKind::Undecided,
+    match search_partitions(model, history, &partitions(model, history), budget) {
+        CheckOutcome::Linearizable => VerdictKind::Ok,
+        CheckOutcome::NotLinearizable { .. } | CheckOutcome::ImpossibleResponse { .. } => {
+            VerdictKind::Violation
+        }
+        CheckOutcome::NoResponses | CheckOutcome::OverBudget(_) => VerdictKind::Undecided,
     }
 }
 
 /// Combined result of searching all partitions of a history.
-enum Settled<'p, 'h, M: Model> {
+enum CheckOutcome<'p, 'h, M: Model> {
     /// Every partition has a valid order.
-    Ordered,
+    Linearizable,
     /// The partition `part` has no valid order, because its call `blocked` cannot be placed.
-    Impossible {
-        part: &'p Part<'h, M>,
+    NotLinearizable {
+        part: &'p Partition<'h, M>,
         blocked: usize,
     },
     /// The calls `ids` have no valid order, because the response of call `id` is impossible regardless of all other
     /// responses.
-    Lone { ids: Vec<usize>, id: usize },
+    ImpossibleResponse { ids: Vec<usize>, id: usize },
     /// The budget ran out before this partition was decided.
-    Open(&'p Part<'h, M>),
+    OverBudget(&'p Partition<'h, M>),
     /// No call has a known outcome.
-    Silent,
+    NoResponses,
 }
 
-fn parts<'h, M: Model>(model: &M, history: &'h History<M>) -> Vec<Part<'h, M>> {
-    let parts = by_part(model, history).into_iter();
+fn partitions<'h, M: Model>(model: &M, history: &'h History<M>) -> Vec<Partition<'h, M>> {
+    let parts = group_by_part(model, history).into_iter();
     parts
-        .map(|ids| Part::new(model, history, &ids, |_| true))
+        .map(|ids| Partition::new(model, history, &ids, |_| true))
         .collect()
 }
 
-fn settle<'p, 'h, M: Model>(
+fn search_partitions<'p, 'h, M: Model>(
     model: &M,
     history: &'h History<M>,
-    parts: &'p [Part<'h, M>],
+    parts: &'p [Partition<'h, M>],
     budget: Budget,
-) -> Settled<'p, 'h, M> {
-    if parts.iter().all(|part| part.moments.is_empty()) {
-        return Settled::Silent;
+) -> CheckOutcome<'p, 'h, M> {
+    if parts.iter().all(|part| part.events.is_empty()) {
+        return CheckOutcome::NoResponses;
     }
-    let mut left = budget.steps;
-    let mut open: Vec<&Part<'h, M>> = parts.iter().collect();
-    let mut most = GLANCE;
-    while !open.is_empty() && left > 0 {
+    let mut steps_left = budget.steps;
+    let mut undecided_parts: Vec<&Partition<'h, M>> = parts.iter().collect();
+    let mut step_limit = FIRST_ROUND_STEPS;
+    while !undecided_parts.is_empty() && steps_left > 0 {
         let mut hard = Vec::new();
-        for part in open {
-            let steps = most.min(left);
-            let mut search = Search::new(model, part, Budget { steps, ..budget });
-            let found = search.run();
-            left = left.saturating_sub(search.steps());
-            match found {
-                Found::Order => {}
-                Found::Nothing { blocked } => return Settled::Impossible { part, blocked },
-                Found::OverBudget => hard.push(part),
+        for part in undecided_parts {
+            let steps = step_limit.min(steps_left);
+            let mut search = PartitionSearch::new(model, part, Budget { steps, ..budget });
+            let result = search.run();
+            steps_left = steps_left.saturating_sub(search.steps());
+            match result {
+                PartitionResult::Linearizable => {}
+                PartitionResult::NotLinearizable { blocked } => {
+                    return CheckOutcome::NotLinearizable { part, blocked };
+                }
+                PartitionResult::OverBudget => hard.push(part),
             }
         }
-        open = hard;
-        most = most.saturating_mul(LONGER);
+        undecided_parts = hard;
+        step_limit = step_limit.saturating_mul(STEP_GROWTH_FACTOR);
     }
     // A response that no call can have caused, such as a value that was never written, is provably wrong without a full
     // search.
-    for part in &open {
+    for part in &undecided_parts {
         let ids: Vec<usize> = part.calls.iter().map(|entry| entry.id).collect();
-        if let Some(id) = lone(model, history, &ids) {
-            return Settled::Lone { ids, id };
+        if let Some(id) = find_impossible_response(model, history, &ids) {
+            return CheckOutcome::ImpossibleResponse { ids, id };
         }
     }
-    open.first()
-        .map_or(Settled::Ordered, |part| Settled::Open(part))
+    undecided_parts
+        .first()
+        .map_or(CheckOutcome::Linearizable, |part| {
+            CheckOutcome::OverBudget(part)
+        })
 }
 
 fn undecided(layer: &str, sentence: String) -> Verdict {

@@ -6,8 +6,8 @@
 //! A coverage point records that something happened. Whether it was correct is for the checker to decide, so nothing
 //! here fails on any history. Events after the faults are healed do not count.
 
+mod counter;
 mod mark;
-mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -17,8 +17,8 @@ pub use crate::deprecated::of_history;
 pub use mark::Mark;
 
 use crate::record::{History, What};
+use counter::CoverageCounter;
 use std::collections::BTreeMap;
-use watch::Watch;
 
 /// Hit counts of coverage points or delay windows, by name. Names with a count of zero are included, so that a report
 /// can show them.
@@ -26,13 +26,13 @@ pub type Marks = BTreeMap<String, u64>;
 
 /// Counts how often `history` reaches each coverage point. The result has an entry for every point.
 pub fn count(history: &History) -> Marks {
-    let mut watch = Watch::new(&history.header);
+    let mut counter = CoverageCounter::new(&history.header);
     let unhealed = history.events.iter();
     for event in unhealed.take_while(|event| event.what != What::Healed) {
-        watch.see(event);
+        counter.observe(event);
     }
     Mark::ALL
         .into_iter()
-        .map(|mark| (mark.name().to_owned(), watch.count(mark)))
+        .map(|mark| (mark.name().to_owned(), counter.count(mark)))
         .collect()
 }

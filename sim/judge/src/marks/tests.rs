@@ -11,17 +11,17 @@ use crate::record::{
 
 /// Builder of a history for coverage tests. Events are one millisecond apart unless `frozen` is set.
 #[derive(Default)]
-struct Script {
+struct CoverageScript {
     events: Vec<Event>,
     now_us: u64,
     calls: u64,
     index: u64,
     frozen: bool,
     /// Whether new entries act as alice, with an auth revision that has changed since her token was looked up.
-    is_overtaken: bool,
+    has_stale_stamp: bool,
 }
 
-impl Script {
+impl CoverageScript {
     fn push(&mut self, what: What) {
         if !self.frozen {
             self.now_us += 1000;
@@ -44,7 +44,7 @@ impl Script {
     }
 
     /// Commits `call` as the next entry, and applies it on members 1 and 2.
-    fn enter(&mut self, call: u64, decision: &str) {
+    fn commit(&mut self, call: u64, decision: &str) {
         self.index += 1;
         let (member, request_id) = (1, 100 + self.index);
         self.push(What::Proposed {
@@ -58,7 +58,7 @@ impl Script {
     }
 
     fn apply(&mut self, member: u64, index: u64, request_id: u64, decision: &str) {
-        let (user, auth_revision) = if self.is_overtaken {
+        let (user, auth_revision) = if self.has_stale_stamp {
             ("alice", 1)
         } else {
             ("", 0)
@@ -87,26 +87,26 @@ impl Script {
         self.apply(member, self.index, 100 + self.index, "ok");
     }
 
-    fn end(&mut self, call: u64, outcome: Outcome) {
+    fn respond(&mut self, call: u64, outcome: Outcome) {
         self.push(What::Return { call, outcome });
     }
 
-    fn done(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
+    fn execute(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.send(member, token, op);
-        self.enter(call, "ok");
-        self.end(call, ok());
+        self.commit(call, "ok");
+        self.respond(call, ok());
         call
     }
 
     fn log_in(&mut self, member: u64, user: &str) -> u64 {
-        self.done(member, None, login(user))
+        self.execute(member, None, login(user))
     }
 
     fn fault(&mut self, what: &str) {
         self.push(What::Fault { what: what.into() });
     }
 
-    fn lead(&mut self, member: u64) {
+    fn elect(&mut self, member: u64) {
         let (term, leader) = (2, true);
         self.push(What::Role {
             member,
@@ -117,8 +117,8 @@ impl Script {
 
     /// Returns a cluster with auth enabled, in which `alice` has the role `writer` and may read and write the range
     /// `[a, b)`.
-    fn with_auth() -> Script {
-        let mut script = Script::default();
+    fn with_auth() -> CoverageScript {
+        let mut script = CoverageScript::default();
         for op in [
             user_add("root"),
             grant("root", "root"),
@@ -137,7 +137,7 @@ impl Script {
             grant("alice", "writer"),
             Op::AuthEnable {},
         ] {
-            script.done(1, None, op);
+            script.execute(1, None, op);
         }
         script
     }
@@ -231,7 +231,7 @@ fn unavailable(message: &str) -> Outcome {
 
 /// Asserts that the script hits exactly the expected coverage points, with the expected counts.
 #[track_caller]
-fn check(script: Script, expected: &[(Mark, u64)]) {
+fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
     let marks = script.marks();
     assert_eq!(marks.len(), Mark::ALL.len());
     for mark in Mark::ALL {
@@ -245,8 +245,8 @@ fn check(script: Script, expected: &[(Mark, u64)]) {
 }
 
 #[test]
-fn a_snapshot_that_was_installed_and_none_that_was_only_sent() {
-    let mut script = Script::default();
+fn snapshot_is_counted_when_installed_and_not_when_sent() {
+    let mut script = CoverageScript::default();
     script.push(What::SnapshotSent {
         member: 1,
         to: 3,
@@ -265,111 +265,111 @@ fn a_snapshot_that_was_installed_and_none_that_was_only_sent() {
 }
 
 #[test]
-fn a_login_that_starts_over() {
-    let mut script = Script::with_auth();
+fn each_login_retry_is_counted() {
+    let mut script = CoverageScript::with_auth();
     let call = script.send(1, None, login("alice"));
-    script.enter(call, "again");
-    script.enter(call, "again");
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.commit(call, "again");
+    script.commit(call, "again");
+    script.commit(call, "ok");
+    script.respond(call, ok());
     check(script, &[(Mark::LoginRepeated, 2)]);
 }
 
 #[test]
-fn auth_that_changes_while_a_call_is_under_way() {
-    let mut script = Script::with_auth();
+fn auth_change_in_flight_is_counted_only_for_accepted_key_calls() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
-    script.done(1, Some(alice), put());
-    script.is_overtaken = true;
+    script.execute(1, Some(alice), put());
+    script.has_stale_stamp = true;
     // Neither an admin call nor a rejected put counts.
-    script.done(1, Some(alice), user_add("bob"));
+    script.execute(1, Some(alice), user_add("bob"));
     let call = script.send(1, Some(alice), put());
-    script.enter(call, "permission denied");
-    script.end(call, denied());
-    script.done(1, Some(alice), put());
+    script.commit(call, "permission denied");
+    script.respond(call, denied());
+    script.execute(1, Some(alice), put());
     check(script, &[(Mark::AuthChangedInFlight, 1)]);
 }
 
 #[test]
-fn a_token_at_another_member() {
-    let mut script = Script::with_auth();
+fn token_used_on_another_member_is_counted() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
-    script.done(1, Some(alice), put());
-    script.done(2, Some(alice), put());
+    script.execute(1, Some(alice), put());
+    script.execute(2, Some(alice), put());
     // AuthStatus does not count, because it needs no token.
-    script.done(2, Some(alice), Op::AuthStatus {});
+    script.execute(2, Some(alice), Op::AuthStatus {});
     check(script, &[(Mark::TokenUsedOnOtherMember, 1)]);
 }
 
 #[test]
-fn a_token_that_a_member_waits_for() {
-    let mut script = Script::with_auth();
+fn call_that_waits_for_its_login_entry_is_counted() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(3, "alice");
     let call = script.send(3, Some(alice), get());
     script.catch_up(3);
-    script.end(call, ok());
+    script.respond(call, ok());
     let call = script.send(3, Some(alice), get());
-    script.end(call, ok());
+    script.respond(call, ok());
     check(script, &[(Mark::TokenWaited, 1)]);
 }
 
 #[test]
-fn a_token_that_a_member_waits_for_in_vain() {
-    let mut script = Script::with_auth();
+fn token_wait_timeout_is_counted_only_for_a_lagging_members_error() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
-    script.end(calls[0], unavailable("etcdserver: no leader"));
-    script.end(calls[1], unavailable("connection reset"));
+    script.respond(calls[0], unavailable("etcdserver: no leader"));
+    script.respond(calls[1], unavailable("connection reset"));
     script.catch_up(3);
-    script.end(calls[2], unavailable("etcdserver: request timed out"));
+    script.respond(calls[2], unavailable("etcdserver: request timed out"));
     check(script, &[(Mark::TokenWaitTimedOut, 1)]);
 }
 
 #[test]
-fn a_revoke_among_writes() {
+fn revocation_is_counted_with_at_least_eight_writes_in_flight() {
     for (writes, count) in [(7, 0), (8, 1)] {
-        let mut script = Script::with_auth();
+        let mut script = CoverageScript::with_auth();
         let alice = script.log_in(1, "alice");
         for _ in 0..writes {
             script.send(1, Some(alice), put());
         }
         // Reads do not count, nor does an auth change that leaves alice's permissions intact.
         script.send(1, Some(alice), get());
-        script.done(1, None, user_add("bob"));
-        script.done(1, None, revoke());
+        script.execute(1, None, user_add("bob"));
+        script.execute(1, None, revoke());
         check(script, &[(Mark::RevokeWithEightWritesInFlight, count)]);
     }
 }
 
 #[test]
-fn a_revoke_after_writes() {
-    let mut script = Script::with_auth();
+fn revocation_after_completed_writes_is_not_counted() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     for _ in 0..8 {
-        script.done(1, Some(alice), put());
+        script.execute(1, Some(alice), put());
     }
-    script.done(1, None, revoke());
+    script.execute(1, None, revoke());
     check(script, &[]);
 }
 
 #[test]
-fn auth_is_switched_off_while_tokens_live() {
-    let mut script = Script::with_auth();
+fn disabling_auth_is_counted_only_while_tokens_are_live() {
+    let mut script = CoverageScript::with_auth();
     script.log_in(1, "alice");
-    script.done(1, None, Op::AuthDisable {});
-    script.done(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
     // The first AuthDisable invalidated alice's token, and deleting her invalidates the next token.
-    script.done(1, None, Op::AuthDisable {});
-    script.done(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
     script.log_in(1, "alice");
-    script.done(1, None, user_delete("alice"));
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, user_delete("alice"));
+    script.execute(1, None, Op::AuthDisable {});
     check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
 }
 
 /// Commits an internal entry, and applies `make` to the members' records of it.
-fn enter_own(script: &mut Script, decision: &str, make: impl Fn(&mut Applied)) {
-    script.enter(0, decision);
+fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&mut Applied)) {
+    script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
         if let What::Applied(applied) = &mut event.what {
             make(applied);
@@ -378,11 +378,11 @@ fn enter_own(script: &mut Script, decision: &str, make: impl Fn(&mut Applied)) {
 }
 
 #[test]
-fn a_token_that_has_expired_does_not_live() {
-    let mut script = Script::with_auth();
+fn expired_token_does_not_count_as_live() {
+    let mut script = CoverageScript::with_auth();
     script.log_in(1, "alice");
     let login_index = script.index;
-    enter_own(&mut script, "ok", |applied| {
+    commit_internal(&mut script, "ok", |applied| {
         applied.kind = "token-expire".into();
         applied.tokens = vec![TokenNote {
             login_index,
@@ -390,16 +390,16 @@ fn a_token_that_has_expired_does_not_live() {
         }]
         .into();
     });
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthDisable {});
     check(script, &[]);
 }
 
 #[test]
-fn a_compaction_that_nobody_asked_for_is_counted_unless_it_was_refused() {
-    let mut script = Script::default();
-    script.done(1, None, Op::Compact { revision: 1 });
+fn automatic_compaction_is_counted_unless_it_is_rejected() {
+    let mut script = CoverageScript::default();
+    script.execute(1, None, Op::Compact { revision: 1 });
     for decision in ["ok", "mvcc: required revision has been compacted"] {
-        enter_own(&mut script, decision, |applied| {
+        commit_internal(&mut script, decision, |applied| {
             applied.kind = "auto-compact".into()
         });
     }
@@ -408,8 +408,8 @@ fn a_compaction_that_nobody_asked_for_is_counted_unless_it_was_refused() {
 
 /// Commits an expiry of lease 7 for its renewal at `renewed_index`. `revision` is the key-value revision after the
 /// entry.
-fn expire_lease(script: &mut Script, renewed_index: u64, revision: i64) {
-    enter_own(script, "ok", |applied| {
+fn expire_lease(script: &mut CoverageScript, renewed_index: u64, revision: i64) {
+    commit_internal(script, "ok", |applied| {
         applied.kind = "lease-expire".into();
         applied.kv_revision = revision;
         let lease = 7;
@@ -421,10 +421,10 @@ fn expire_lease(script: &mut Script, renewed_index: u64, revision: i64) {
 }
 
 #[test]
-fn a_lease_ends_with_its_keys_or_is_renewed_before() {
+fn lease_expiry_is_counted_if_it_deletes_keys_or_loses_to_a_renewal() {
     let granted = || {
-        let mut script = Script::default();
-        script.done(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
+        let mut script = CoverageScript::default();
+        script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
         let index = script.index;
         (script, index)
     };
@@ -435,14 +435,14 @@ fn a_lease_ends_with_its_keys_or_is_renewed_before() {
     expire_lease(&mut without_keys, index, 0);
     check(without_keys, &[]);
     let (mut renewed, index) = granted();
-    renewed.done(1, None, Op::LeaseKeepAlive { lease: 7 });
+    renewed.execute(1, None, Op::LeaseKeepAlive { lease: 7 });
     expire_lease(&mut renewed, index, 0);
     check(renewed, &[(Mark::LeaseExpiryOutrun, 1)]);
 }
 
 #[test]
-fn a_watch_is_ended_by_its_member_or_left_by_its_client() {
-    let mut script = Script::with_auth();
+fn watch_is_counted_only_if_its_member_cancels_it() {
+    let mut script = CoverageScript::with_auth();
     for ended in [Some("etcdserver: permission denied".into()), None] {
         let watch = Op::Watch {
             key: "a".into(),
@@ -459,40 +459,40 @@ fn a_watch_is_ended_by_its_member_or_left_by_its_client() {
             watched: Some(Box::new(watched)),
             ..Reply::default()
         };
-        script.end(call, Outcome::Ok(Box::new(reply)));
+        script.respond(call, Outcome::Ok(Box::new(reply)));
     }
     check(script, &[(Mark::WatchEnded, 1)]);
 }
 
 #[test]
-fn auth_is_switched_on_while_somebody_reads() {
-    let mut script = Script::with_auth();
-    script.done(1, None, Op::AuthDisable {});
+fn enabling_auth_is_counted_only_while_a_read_is_in_flight() {
+    let mut script = CoverageScript::with_auth();
+    script.execute(1, None, Op::AuthDisable {});
     // A login is not a read, and AuthEnable has no effect while auth is already enabled.
     script.send(2, None, login("alice"));
-    script.done(1, None, Op::AuthEnable {});
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthDisable {});
     script.send(2, None, get());
-    script.done(1, None, Op::AuthEnable {});
-    script.done(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthEnable {});
     check(script, &[(Mark::EnableDuringRead, 1)]);
 }
 
 #[test]
-fn a_login_over_a_leader_change() {
-    let mut script = Script::with_auth();
-    script.lead(1);
+fn login_that_spans_a_leader_change_is_counted() {
+    let mut script = CoverageScript::with_auth();
+    script.elect(1);
     script.log_in(1, "alice");
     let call = script.send(1, None, login("alice"));
-    script.lead(2);
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.elect(2);
+    script.commit(call, "ok");
+    script.respond(call, ok());
     check(script, &[(Mark::LoginOverLeaderChange, 1)]);
 }
 
 #[test]
-fn two_auth_changes_at_one_moment() {
-    let mut script = Script::with_auth();
+fn two_auth_changes_applied_at_the_same_time_are_counted() {
+    let mut script = CoverageScript::with_auth();
     let calls = [
         script.send(1, None, user_add("bob")),
         script.send(1, None, user_add("carol")),
@@ -516,23 +516,23 @@ fn two_auth_changes_at_one_moment() {
 }
 
 #[test]
-fn an_admin_is_created_again_while_its_call_is_under_way() {
-    let mut script = Script::with_auth();
+fn admin_recreated_while_its_call_is_in_flight_is_counted() {
+    let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     let before = script.send(1, Some(alice), user_add("x"));
-    script.end(before, unavailable("lost"));
+    script.respond(before, unavailable("lost"));
     script.send(1, Some(alice), user_add("bob"));
     // A key-value write is not an admin call.
     script.send(1, Some(alice), put());
-    script.done(1, None, user_delete("alice"));
+    script.execute(1, None, user_delete("alice"));
     script.send(1, Some(alice), user_add("carol"));
-    script.done(1, None, user_add("alice"));
+    script.execute(1, None, user_add("alice"));
     check(script, &[(Mark::AdminRecreatedInFlight, 1)]);
 }
 
 #[test]
-fn a_login_while_a_member_is_down() {
-    let mut script = Script::with_auth();
+fn login_is_counted_while_a_minority_of_members_is_down() {
+    let mut script = CoverageScript::with_auth();
     script.fault("kill n3");
     script.log_in(1, "alice");
     // A member that is down for only part of the login does not count. Neither do two of three members, which are a
@@ -542,8 +542,8 @@ fn a_login_while_a_member_is_down() {
         member: 3,
         index: 0,
     });
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.commit(call, "ok");
+    script.respond(call, ok());
     script.fault("kill n3");
     script.fault("kill n2");
     script.log_in(1, "alice");
@@ -551,8 +551,8 @@ fn a_login_while_a_member_is_down() {
 }
 
 #[test]
-fn disks_and_log_tails() {
-    let mut script = Script::with_auth();
+fn disk_faults_and_log_truncations_are_counted() {
+    let mut script = CoverageScript::with_auth();
     script.fault("power of n1 failed between two commits");
     script.fault("power of n1 failed inside a commit");
     script.fault("n2 removed the log's entries 7 to 9");
@@ -570,17 +570,17 @@ fn disks_and_log_tails() {
 }
 
 #[test]
-fn what_comes_after_the_healing_does_not_count() {
-    let mut script = Script::with_auth();
+fn events_after_the_faults_are_healed_are_not_counted() {
+    let mut script = CoverageScript::with_auth();
     script.push(What::Healed);
     let call = script.send(1, None, login("alice"));
-    script.enter(call, "again");
+    script.commit(call, "again");
     check(script, &[]);
 }
 
 #[test]
-fn refusals_for_what_a_signed_token_says() {
-    let signed = |script: &mut Script, expires_us| {
+fn expired_and_stale_jwt_rejections_are_counted() {
+    let signed = |script: &mut CoverageScript, expires_us| {
         let call = script.log_in(1, "alice");
         script.push(What::Signed(Box::new(Signed {
             call,
@@ -591,22 +591,22 @@ fn refusals_for_what_a_signed_token_says() {
         })));
         call
     };
-    let mut script = Script::with_auth();
-    let over = signed(&mut script, 0);
-    let good = signed(&mut script, 1_000_000);
+    let mut script = CoverageScript::with_auth();
+    let expired = signed(&mut script, 0);
+    let valid = signed(&mut script, 1_000_000);
     let (invalid, old) = (Refusal::InvalidToken, Refusal::OldRevision);
-    for (token, refusal) in [(over, invalid), (good, invalid), (good, old)] {
+    for (token, refusal) in [(expired, invalid), (valid, invalid), (valid, old)] {
         let call = script.send(2, Some(token), put());
-        script.end(call, refused_with(refusal));
+        script.respond(call, refused_with(refusal));
     }
     let marks = script.marks();
     assert_eq!((marks["claim-expired"], marks["claim-too-old"]), (1, 1));
 }
 
 #[test]
-fn a_leader_that_cannot_sign() {
-    let mut script = Script::default();
-    (1..3).for_each(|member| script.lead(member));
+fn verify_only_member_that_becomes_leader_is_counted() {
+    let mut script = CoverageScript::default();
+    (1..3).for_each(|member| script.elect(member));
     let header = Header {
         members: 3,
         signed: Some(SignedRules {

@@ -1,7 +1,7 @@
 //! Model of users, roles, the auth setting and the auth revision, with the preconditions and effects of each auth
 //! change.
 
-use super::fingerprint::Blend;
+use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
 use super::span::{Span, is_covered, may_be_granted};
 use crate::record::{Grant, GrantKind, Op};
@@ -15,12 +15,12 @@ const ROOT: &str = "root";
 
 /// A user's password, roles and epoch in the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct User {
+pub(crate) struct UserAccount {
     /// Identifier that stands for the user's password.
     pub password: Text,
     roles: BTreeSet<Text>,
     /// Auth revision after the user's creation or last password change, whichever is later.
-    pub renewed: u64,
+    pub password_revision: u64,
 }
 
 /// The model's auth state except for tokens: users, roles, the auth setting and the auth revision. Clones share their
@@ -31,10 +31,10 @@ pub(crate) struct Accounts {
     revision: u64,
     generation: u64,
     epoch_floor: u64,
-    users: OrdMap<Text, Arc<User>>,
+    users: OrdMap<Text, Arc<UserAccount>>,
     roles: OrdMap<Text, Arc<Vec<Grant>>>,
     /// XOR of the fingerprints of all users and roles.
-    blend: u128,
+    entries_hash: u128,
 }
 
 impl Default for Accounts {
@@ -46,7 +46,7 @@ impl Default for Accounts {
             epoch_floor: 0,
             users: OrdMap::new(),
             roles: OrdMap::new(),
-            blend: 0,
+            entries_hash: 0,
         }
     }
 }
@@ -77,15 +77,15 @@ impl Accounts {
     /// Two states that differ only in their epochs are equivalent for a caller that tracks separately which tokens are
     /// valid.
     pub(crate) fn fingerprint(&self) -> u128 {
-        let mut blend = Blend::of("accounts");
-        blend.number(u64::from(self.enabled));
-        blend.number(self.revision);
-        blend.number(self.generation);
-        self.blend ^ blend.finish()
+        let mut hasher = FingerprintHasher::of("accounts");
+        hasher.number(u64::from(self.enabled));
+        hasher.number(self.revision);
+        hasher.number(self.generation);
+        self.entries_hash ^ hasher.finish()
     }
 
     /// Returns the user called `name`, if it exists.
-    pub(crate) fn user(&self, name: &str) -> Option<&User> {
+    pub(crate) fn user(&self, name: &str) -> Option<&UserAccount> {
         self.users.get(name).map(Arc::as_ref)
     }
 
@@ -99,11 +99,11 @@ impl Accounts {
     /// AuthDisable each start a new epoch.
     pub(crate) fn epoch(&self, name: &str) -> Option<u64> {
         self.user(name)
-            .map(|user| user.renewed.max(self.epoch_floor))
+            .map(|user| user.password_revision.max(self.epoch_floor))
     }
 
     /// Whether the role `name` exists.
-    pub(crate) fn knows_role(&self, name: &str) -> bool {
+    pub(crate) fn role_exists(&self, name: &str) -> bool {
         self.roles.contains_key(name)
     }
 
@@ -272,10 +272,10 @@ impl Accounts {
             // Granting a held role is accepted and changes nothing.
             Op::GrantRole { user, role } if self.holds(user, role) => {}
             Op::UserAdd { user, password } => {
-                let added = User {
+                let added = UserAccount {
                     password: password.clone(),
                     roles: BTreeSet::new(),
-                    renewed: self.advance(),
+                    password_revision: self.advance(),
                 };
                 self.set_user(user, Some(added));
             }
@@ -284,10 +284,10 @@ impl Accounts {
                 self.set_user(user, None);
             }
             Op::ChangePassword { user, password } => {
-                let renewed = self.advance();
+                let password_revision = self.advance();
                 self.change_user(user, |user| {
                     user.password.clone_from(password);
-                    user.renewed = renewed;
+                    user.password_revision = password_revision;
                 });
             }
             Op::GrantRole { user, role } => {
@@ -351,7 +351,7 @@ impl Accounts {
             .unwrap_or_default()
     }
 
-    fn change_user(&mut self, name: &str, change: impl FnOnce(&mut User)) {
+    fn change_user(&mut self, name: &str, change: impl FnOnce(&mut UserAccount)) {
         if let Some(mut user) = self.user(name).cloned() {
             change(&mut user);
             self.set_user(name, Some(user));
@@ -359,13 +359,13 @@ impl Accounts {
     }
 
     /// Inserts or replaces the user `name`, or removes it if `user` is `None`.
-    fn set_user(&mut self, name: &str, user: Option<User>) {
+    fn set_user(&mut self, name: &str, user: Option<UserAccount>) {
         if let Some(old) = self.users.get(name) {
-            self.blend ^= user_fingerprint(name, old);
+            self.entries_hash ^= user_fingerprint(name, old);
         }
         match user {
             Some(user) => {
-                self.blend ^= user_fingerprint(name, &user);
+                self.entries_hash ^= user_fingerprint(name, &user);
                 self.users.insert(name.into(), Arc::new(user));
             }
             None => {
@@ -377,11 +377,11 @@ impl Accounts {
     /// Inserts or replaces the role `name`, or removes it if `grants` is `None`.
     fn set_role(&mut self, name: &str, grants: Option<Vec<Grant>>) {
         if let Some(old) = self.roles.get(name) {
-            self.blend ^= role_fingerprint(name, old);
+            self.entries_hash ^= role_fingerprint(name, old);
         }
         match grants {
             Some(grants) => {
-                self.blend ^= role_fingerprint(name, &grants);
+                self.entries_hash ^= role_fingerprint(name, &grants);
                 self.roles.insert(name.into(), Arc::new(grants));
             }
             None => {
@@ -402,26 +402,26 @@ fn refuse_if(condition: bool, refusal: Refusal) -> Result<(), Refusal> {
     if condition { Err(refusal) } else { Ok(()) }
 }
 
-fn user_fingerprint(name: &str, user: &User) -> u128 {
-    let mut blend = Blend::of("user");
-    blend.text(name);
-    blend.text(&user.password);
+fn user_fingerprint(name: &str, user: &UserAccount) -> u128 {
+    let mut hasher = FingerprintHasher::of("user");
+    hasher.text(name);
+    hasher.text(&user.password);
     for role in &user.roles {
-        blend.text(role);
+        hasher.text(role);
     }
-    blend.finish()
+    hasher.finish()
 }
 
 fn role_fingerprint(name: &str, grants: &[Grant]) -> u128 {
-    let mut blend = Blend::of("role");
-    blend.text(name);
+    let mut hasher = FingerprintHasher::of("role");
+    hasher.text(name);
     // Sort the grants, because etcd's rules do not define their order.
     let mut sorted: Vec<&Grant> = grants.iter().collect();
     sorted.sort();
     for grant in sorted {
-        blend.number(grant.kind as u64);
-        blend.text(&grant.key);
-        blend.text(&grant.range_end);
+        hasher.number(grant.kind as u64);
+        hasher.text(&grant.key);
+        hasher.text(&grant.range_end);
     }
-    blend.finish()
+    hasher.finish()
 }

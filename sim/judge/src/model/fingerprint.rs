@@ -4,14 +4,14 @@
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Builds the fingerprint of one part of the state from a kind and then fields in a fixed order.
-pub(crate) struct Blend(Vec<u8>);
+pub(crate) struct FingerprintHasher(Vec<u8>);
 
-impl Blend {
+impl FingerprintHasher {
     /// Starts the fingerprint of a part of the given kind.
-    pub(crate) fn of(kind: &str) -> Blend {
-        let mut blend = Blend(Vec::with_capacity(64));
-        blend.text(kind);
-        blend
+    pub(crate) fn of(kind: &str) -> FingerprintHasher {
+        let mut hasher = FingerprintHasher(Vec::with_capacity(64));
+        hasher.text(kind);
+        hasher
     }
 
     /// Adds a string with a length prefix, so that different field lists have different encodings.
@@ -33,19 +33,19 @@ impl Blend {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::Model;
+    use crate::model::ReferenceModel;
     use crate::record::{Grant, GrantKind, Op};
     use crate::text::Text;
 
-    fn after(ops: &[Op]) -> Model {
-        let mut model = Model::new();
+    fn after(ops: &[Op]) -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         for (index, op) in (1..).zip(ops) {
             model.perform(index, op);
         }
         model
     }
 
-    fn fingerprint(model: &Model) -> u128 {
+    fn fingerprint(model: &ReferenceModel) -> u128 {
         model.accounts().fingerprint() ^ model.keys().fingerprint()
     }
 
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_states_have_equal_fingerprints_and_others_have_not() {
+    fn fingerprints_are_equal_exactly_for_equivalent_states() {
         let role = || Op::RoleAdd { role: "r".into() };
         let user = |password: &str| Op::UserAdd {
             user: "u".into(),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_to_a_clone_leaves_the_original_alone() {
+    fn changing_a_clone_does_not_affect_the_original() {
         let original = after(&[put("a", "1")]);
         let before = fingerprint(&original);
         let mut clone = original.clone();

@@ -1,7 +1,7 @@
 //! Effects of leases on keys, and the keys that a call touches through its leases.
 
 use super::keyspace::Keyspace;
-use super::leases::Lease;
+use super::leases::ModelLease;
 use crate::record::{LeaseNote, Op, Reply};
 use crate::text::Text;
 use std::borrow::Cow;
@@ -11,21 +11,23 @@ impl Keyspace {
     ///
     /// Attaching a key, renewing and revoking all affect when the lease's keys are deleted, so they need write
     /// permission on all of those keys.
-    pub(crate) fn in_full<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
+    pub(crate) fn with_leased_keys<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         if !op.is_about_leases() {
             return Cow::Borrowed(op);
         }
         let leases = &self.leases;
         let touched = match op {
-            Op::LeaseRevoke { lease } | Op::LeaseKeepAlive { lease } => self.written_with(*lease),
+            Op::LeaseRevoke { lease } | Op::LeaseKeepAlive { lease } => {
+                self.puts_of_attached_keys(*lease)
+            }
             Op::LeaseTimeToLive { lease, keys: true } => {
                 leases.keys(*lease).into_iter().map(get).collect()
             }
             Op::Leases {} => {
-                let attached = leases.of_keys.keys().cloned();
+                let attached = leases.by_key.keys().cloned();
                 attached.map(get).collect()
             }
-            Op::Put { .. } | Op::PutWith { .. } => self.put_in_full(op),
+            Op::Put { .. } | Op::PutWith { .. } => self.expand_put(op),
             Op::Leader { name } | Op::Observe { name, .. } => vec![get_range(
                 format!("{name}/").into(),
                 format!("{name}0").into(),
@@ -36,7 +38,7 @@ impl Keyspace {
                 failure,
             } => {
                 let each =
-                    |branch: &[Op]| branch.iter().flat_map(|op| self.put_in_full(op)).collect();
+                    |branch: &[Op]| branch.iter().flat_map(|op| self.expand_put(op)).collect();
                 return Cow::Owned(Op::Txn {
                     compare: compare.clone(),
                     success: each(success),
@@ -53,18 +55,18 @@ impl Keyspace {
         })
     }
 
-    fn put_in_full(&self, op: &Op) -> Vec<Op> {
+    fn expand_put(&self, op: &Op) -> Vec<Op> {
         match op {
             Op::Put { lease, .. } | Op::PutWith { lease, .. } if *lease != 0 => {
-                let attached = self.written_with(*lease);
+                let attached = self.puts_of_attached_keys(*lease);
                 std::iter::once(op.clone()).chain(attached).collect()
             }
-            op => vec![self.in_full(op).into_owned()],
+            op => vec![self.with_leased_keys(op).into_owned()],
         }
     }
 
     /// Returns a put for each key that is attached to `lease`.
-    fn written_with(&self, lease: i64) -> Vec<Op> {
+    fn puts_of_attached_keys(&self, lease: i64) -> Vec<Op> {
         self.leases.keys(lease).into_iter().map(put).collect()
     }
 
@@ -73,22 +75,22 @@ impl Keyspace {
         let ttl = match op {
             Op::LeaseGrant { lease, ttl } => {
                 let ttl = (*ttl).max(1);
-                let granted = Lease {
+                let granted = ModelLease {
                     ttl,
                     renewed_index: index,
                 };
-                self.leases.held.insert(*lease, granted);
+                self.leases.live.insert(*lease, granted);
                 Some(ttl)
             }
             Op::LeaseKeepAlive { lease } => {
-                let renewed = self.leases.held.get_mut(lease).map(|lease| {
+                let renewed = self.leases.live.get_mut(lease).map(|lease| {
                     lease.renewed_index = index;
                     lease.ttl
                 });
                 Some(renewed.unwrap_or(0))
             }
             Op::LeaseRevoke { lease } => {
-                self.end(*lease);
+                self.remove_lease(*lease);
                 None
             }
             _ => None,
@@ -102,21 +104,21 @@ impl Keyspace {
 
     /// Applies a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
     pub(super) fn expire_lease(&mut self, note: &LeaseNote) {
-        let held = self.leases.held.get(&note.lease);
+        let held = self.leases.live.get(&note.lease);
         if held.is_some_and(|lease| lease.renewed_index == note.renewed_index) {
-            self.end(note.lease);
+            self.remove_lease(note.lease);
         }
     }
 
     /// Removes a lease and deletes its keys, all in one revision.
-    fn end(&mut self, lease: i64) {
+    fn remove_lease(&mut self, lease: i64) {
         let success = self.leases.keys(lease).into_iter().map(delete).collect();
         self.perform(&Op::Txn {
             compare: Vec::new(),
             success,
             failure: Vec::new(),
         });
-        self.leases.held.remove(&lease);
+        self.leases.live.remove(&lease);
     }
 
     /// Returns the response to a LeaseTimeToLive or Leases call.
@@ -127,13 +129,13 @@ impl Keyspace {
         };
         match op {
             Op::LeaseTimeToLive { lease, keys } => {
-                reply.ttl = Some(self.leases.held.get(lease).map_or(-1, |lease| lease.ttl));
+                reply.ttl = Some(self.leases.live.get(lease).map_or(-1, |lease| lease.ttl));
                 if *keys {
                     reply.names = self.leases.keys(*lease);
                 }
             }
             Op::Leases {} => {
-                let ids = self.leases.held.keys();
+                let ids = self.leases.live.keys();
                 reply.names = ids.map(|id| id.to_string().into()).collect();
             }
             _ => {}
@@ -179,7 +181,7 @@ fn delete(key: Text) -> Op {
 mod tests {
     use super::*;
     use crate::model::leases::TTL_MAX;
-    use crate::model::{Caller, Model, Refusal};
+    use crate::model::{Caller, ReferenceModel, Refusal};
     use crate::record::{Grant, GrantKind};
 
     const ALICE: Caller = Caller::Bearer { login: 100 };
@@ -187,10 +189,10 @@ mod tests {
     const ROOT: Caller = Caller::Bearer { login: 102 };
 
     /// Returns a model with auth enabled, in which alice may write `[a, c)` and read `a`, and bob may write `[b, d)`.
-    fn model() -> Model {
-        let mut model = Model::new();
+    fn model() -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         let mut index = 0;
-        let mut perform = |model: &mut Model, op: &Op| {
+        let mut perform = |model: &mut ReferenceModel, op: &Op| {
             index += 1;
             model.perform(index, op);
         };
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_touches_a_lease_touches_its_keys() {
+    fn lease_calls_need_permission_on_the_attached_keys() {
         let mut model = model();
         let denied = Err(Refusal::PermissionDenied);
         assert_eq!(
@@ -302,9 +304,9 @@ mod tests {
         );
         assert_eq!(model.decide(ALICE, &Op::Leases {}), denied);
         assert_eq!(model.decide(ALICE, &revoke), Ok(()));
-        let told = model.read(ROOT, &keys_of(1)).unwrap();
+        let reply = model.read(ROOT, &keys_of(1)).unwrap();
         assert_eq!(
-            (told.ttl, told.names),
+            (reply.ttl, reply.names),
             (Some(60), vec!["a".into(), "b".into()])
         );
         let without = Op::LeaseTimeToLive {
@@ -324,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_goes_with_the_lease_of_its_last_put() {
+    fn key_is_attached_to_the_lease_of_its_last_put() {
         let mut keys = Keyspace::default();
         keys.perform_on_lease(1, &grant(7));
         keys.perform_on_lease(2, &grant(8));
@@ -366,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_outruns_the_expiry_that_did_not_see_it() {
+    fn expiry_proposed_before_a_renewal_has_no_effect() {
         let mut keys = Keyspace::default();
         keys.perform_on_lease(1, &grant(7));
         keys.perform(&put_with("a", 7));

@@ -1,6 +1,6 @@
 //! Model of leases and their attached keys. It has no clock: log entries determine when a lease expires.
 
-use super::fingerprint::Blend;
+use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
 use crate::record::Op;
 use crate::text::Text;
@@ -11,7 +11,7 @@ pub(super) const TTL_MAX: i64 = 9_000_000_000;
 
 /// A live lease in the model.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lease {
+pub(super) struct ModelLease {
     /// Granted TTL, in seconds.
     pub(super) ttl: i64,
     /// Log index of the last renewal, or of the grant.
@@ -20,35 +20,35 @@ pub(super) struct Lease {
 
 /// All live leases, and the lease to which each leased key is attached.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Leases {
-    pub(super) held: OrdMap<i64, Lease>,
-    pub(super) of_keys: OrdMap<Text, i64>,
+pub(super) struct LeaseTable {
+    pub(super) live: OrdMap<i64, ModelLease>,
+    pub(super) by_key: OrdMap<Text, i64>,
 }
 
-impl Leases {
+impl LeaseTable {
     /// Attaches `key` to `lease`, or detaches it if `lease` is 0.
     pub(super) fn attach(&mut self, key: &Text, lease: i64) {
         if lease != 0 {
-            self.of_keys.insert(key.clone(), lease);
-        } else if !self.of_keys.is_empty() {
-            self.of_keys.remove(key);
+            self.by_key.insert(key.clone(), lease);
+        } else if !self.by_key.is_empty() {
+            self.by_key.remove(key);
         }
     }
 
     /// Returns the lease of `key`, or 0 if it has none.
     pub(super) fn of(&self, key: &str) -> i64 {
-        self.of_keys.get(key).copied().unwrap_or(0)
+        self.by_key.get(key).copied().unwrap_or(0)
     }
 
     /// Returns the keys attached to `lease`, sorted.
     pub(super) fn keys(&self, lease: i64) -> Vec<Text> {
-        let attached = self.of_keys.iter().filter(|(_, of_key)| **of_key == lease);
+        let attached = self.by_key.iter().filter(|(_, of_key)| **of_key == lease);
         attached.map(|(key, _)| key.clone()).collect()
     }
 
     /// Checks the call's lease preconditions: the TTL limit, and whether the lease must or must not exist.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
-        let is_known = |lease: &i64| self.held.contains_key(lease);
+        let is_known = |lease: &i64| self.live.contains_key(lease);
         match op {
             Op::LeaseGrant { ttl, .. } if *ttl > TTL_MAX => Err(Refusal::LeaseTooLong),
             Op::LeaseGrant { lease, .. } if is_known(lease) => Err(Refusal::LeaseExists),
@@ -64,18 +64,18 @@ impl Leases {
 
     /// Returns a hash of the leases and their attached keys, or 0 if there are none.
     pub(super) fn fingerprint(&self) -> u128 {
-        let held = self.held.iter().map(|(id, lease)| {
-            let mut blend = Blend::of("lease");
-            blend.number(id.cast_unsigned());
-            blend.number(lease.ttl.cast_unsigned());
-            blend.number(lease.renewed_index);
-            blend.finish()
+        let held = self.live.iter().map(|(id, lease)| {
+            let mut hasher = FingerprintHasher::of("lease");
+            hasher.number(id.cast_unsigned());
+            hasher.number(lease.ttl.cast_unsigned());
+            hasher.number(lease.renewed_index);
+            hasher.finish()
         });
-        let of_keys = self.of_keys.iter().map(|(key, lease)| {
-            let mut blend = Blend::of("key of a lease");
-            blend.text(key);
-            blend.number(lease.cast_unsigned());
-            blend.finish()
+        let of_keys = self.by_key.iter().map(|(key, lease)| {
+            let mut hasher = FingerprintHasher::of("key of a lease");
+            hasher.text(key);
+            hasher.number(lease.cast_unsigned());
+            hasher.finish()
         });
         held.chain(of_keys).fold(0, |all, one| all ^ one)
     }

@@ -6,31 +6,31 @@ use crate::text::Text;
 use imbl::OrdSet;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Members {
+pub(super) struct Membership {
     /// The cluster's initial members. Empty if they are unknown.
-    pub(super) founders: OrdSet<u64>,
+    pub(super) initial: OrdSet<u64>,
     added: OrdSet<u64>,
     /// Added members that have not been promoted to voters.
     learners: OrdSet<u64>,
     removed: OrdSet<u64>,
     /// Nodes with an active NOSPACE alarm, whether or not they are members.
-    full: OrdSet<u64>,
+    no_space: OrdSet<u64>,
     /// Nodes whose NOSPACE alarm was raised before they joined. Joining gives a node a new id, so no later call disarms
     /// that alarm.
-    full_as_strangers: OrdSet<u64>,
+    no_space_before_join: OrdSet<u64>,
 }
 
-impl Members {
+impl Membership {
     /// Returns the names of the current members in order, or an empty list if the initial members are unknown.
     pub(super) fn names(&self) -> Vec<Text> {
-        if self.founders.is_empty() {
+        if self.initial.is_empty() {
             return Vec::new();
         }
-        let founders = self
-            .founders
+        let initial = self
+            .initial
             .clone()
             .relative_complement(self.removed.clone());
-        let members = founders.union(self.added.clone());
+        let members = initial.union(self.added.clone());
         members
             .iter()
             .map(|member| format!("n{member}").into())
@@ -56,7 +56,7 @@ impl Members {
 
     /// Rejects a call that may write new data while a NOSPACE alarm is active.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
-        let has_space = self.full.is_empty() && self.full_as_strangers.is_empty();
+        let has_space = self.no_space.is_empty() && self.no_space_before_join.is_empty();
         if has_space || !writes(op) {
             return Ok(());
         }
@@ -68,8 +68,8 @@ impl Members {
         match op {
             Op::MemberAdd { new, learner } => {
                 self.added.insert(*new);
-                if self.full.remove(new).is_some() {
-                    self.full_as_strangers.insert(*new);
+                if self.no_space.remove(new).is_some() {
+                    self.no_space_before_join.insert(*new);
                 }
                 if *learner {
                     self.learners.insert(*new);
@@ -81,14 +81,14 @@ impl Members {
             Op::MemberRemove { old } => {
                 self.added.remove(old);
                 self.learners.remove(old);
-                self.full.remove(old);
+                self.no_space.remove(old);
                 self.removed.insert(*old);
             }
             Op::AlarmRaise { of } => {
-                self.full.insert(*of);
+                self.no_space.insert(*of);
             }
             Op::AlarmDisarm { of } => {
-                self.full.remove(of);
+                self.no_space.remove(of);
             }
             _ => {}
         }
@@ -112,7 +112,7 @@ mod tests {
 
     /// Checks each change in turn, applies it if it is accepted, and returns the results.
     fn changes<const N: usize>(ops: [Op; N]) -> [Result<(), Refusal>; N] {
-        let mut members = Members::default();
+        let mut members = Membership::default();
         ops.map(|op| {
             let checked = members.check(&op);
             if checked.is_ok() {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_come_cannot_come_again_and_who_has_left_cannot_leave() {
+    fn member_cannot_be_added_or_removed_twice() {
         let remove = |old| Op::MemberRemove { old };
         let answers = changes([add(4, false), add(4, true), remove(2), remove(2), remove(3)]);
         assert_eq!(
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_while_a_member_has_no_space() {
+    fn writes_are_rejected_while_a_nospace_alarm_is_active() {
         let raise = |of| Op::AlarmRaise { of };
         let grant = Op::LeaseGrant { lease: 1, ttl: 1 };
         let txn = |op| Op::Txn {
@@ -151,7 +151,7 @@ mod tests {
             success: Vec::new(),
             failure: vec![op],
         };
-        let mut members = Members::default();
+        let mut members = Membership::default();
         for (change, is_full) in [
             (raise(1), true),
             (raise(2), true),
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn one_learns_at_a_time_and_gets_one_vote() {
+    fn only_one_learner_is_allowed_and_only_learners_can_be_promoted() {
         let promote = |new| Op::MemberPromote { new };
         let answers = changes([
             add(4, true),

@@ -5,8 +5,8 @@
 //! clients. [`crate::checker`] compares their observations with it.
 
 mod accounts;
+mod authorisation;
 mod fingerprint;
-mod gate;
 mod keyspace;
 mod leased_keys;
 mod leases;
@@ -19,17 +19,17 @@ mod transaction;
 mod watcher;
 
 pub(crate) use accounts::Accounts;
-pub(crate) use fingerprint::Blend;
+pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
-pub(crate) use passwords::Passwords;
+pub(crate) use passwords::PasswordHistory;
 pub use refusal::Refusal;
 pub use span::Span;
-pub(crate) use tokens::{Ending, Token};
-pub(crate) use watcher::Watcher;
+pub(crate) use tokens::{InvalidationCause, IssuedToken};
+pub(crate) use watcher::WatcherIdentity;
 
 use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
-use members::Members;
-use tokens::Tokens;
+use members::Membership;
+use tokens::TokenTable;
 
 /// The identity of a call's sender, as recorded in the log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,31 +61,31 @@ impl Caller {
 /// Reference model of the replicated state after one log index. It uses persistent data structures, so cloning is cheap
 /// at any size.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Model {
+pub(crate) struct ReferenceModel {
     accounts: Accounts,
     keys: Keyspace,
-    passwords: Passwords,
-    tokens: Tokens,
-    members: Members,
+    passwords: PasswordHistory,
+    tokens: TokenTable,
+    members: Membership,
 }
 
-impl Model {
+impl ReferenceModel {
     /// Creates the state of a new cluster.
     pub(crate) fn new() -> Self {
-        Model::default()
+        ReferenceModel::default()
     }
 
     /// Creates the state of a new cluster with the given token limits.
     pub(crate) fn with_rules(rules: TokenRules) -> Self {
-        Model {
-            tokens: Tokens::new(rules),
-            ..Model::default()
+        ReferenceModel {
+            tokens: TokenTable::new(rules),
+            ..ReferenceModel::default()
         }
     }
 
     /// Sets the cluster's initial members. Until they are set, the model lists no members.
-    pub(crate) fn set_founders(&mut self, founders: impl IntoIterator<Item = u64>) {
-        self.members.founders = founders.into_iter().collect();
+    pub(crate) fn set_initial_members(&mut self, initial: impl IntoIterator<Item = u64>) {
+        self.members.initial = initial.into_iter().collect();
     }
 
     /// Returns the users, the roles and the auth setting.
@@ -104,11 +104,11 @@ impl Model {
     }
 
     /// Returns the history of every user's passwords and epochs.
-    pub(crate) fn passwords(&self) -> &Passwords {
+    pub(crate) fn passwords(&self) -> &PasswordHistory {
         &self.passwords
     }
 
-    /// Decides a call and executes it if it is accepted. Logins use [`Model::issue`] instead.
+    /// Decides a call and executes it if it is accepted. Logins use [`ReferenceModel::issue`] instead.
     ///
     /// # Errors
     /// Returns the error that the caller must receive. The state is then unchanged.
@@ -125,7 +125,7 @@ impl Model {
         if let Some(place) = op.place() {
             return self.decide(caller, &place);
         }
-        self.admit(caller, op)?;
+        self.authorise(caller, op)?;
         self.members.check_space(op)?;
         self.check(op)?;
         self.members.check(op)
@@ -163,14 +163,14 @@ impl Model {
         since: u64,
     ) -> bool {
         let token = self.token_for(index, user, password, since);
-        let was_right = !token.epochs.is_empty();
+        let was_correct = !token.epochs.is_empty();
         self.tokens.issue(login, token);
-        was_right
+        was_correct
     }
 
     /// Issues a JWT that claims the auth revision at `index`. Returns whether the password was correct at any index
     /// from `since` to `index`.
-    pub(crate) fn sign(
+    pub(crate) fn issue_jwt(
         &mut self,
         index: u64,
         login: u64,
@@ -179,16 +179,16 @@ impl Model {
         since: u64,
     ) -> bool {
         let token = self.token_for(index, user, password, since);
-        let was_right = !token.epochs.is_empty();
+        let was_correct = !token.epochs.is_empty();
         let claim = Some(token.auth_revision);
-        self.tokens.note(login, Token { claim, ..token });
-        was_right
+        self.tokens.register(login, IssuedToken { claim, ..token });
+        was_correct
     }
 
     /// Registers a JWT of which only the claims are known. A forged JWT is ignored.
-    pub(crate) fn know(&mut self, signed: &Signed) {
+    pub(crate) fn register_jwt(&mut self, signed: &Signed) {
         if !signed.forged {
-            let token = Token {
+            let token = IssuedToken {
                 user: signed.user.clone(),
                 index: 0,
                 auth_revision: signed.revision,
@@ -197,23 +197,23 @@ impl Model {
                 is_certificate: false,
                 refreshes: 0,
                 refreshed_at: 0,
-                end: None,
+                invalidation: None,
             };
-            self.tokens.note(signed.call, token);
+            self.tokens.register(signed.call, token);
         }
     }
 
     /// Registers a client certificate for `user`. `number` must differ from every call number.
-    pub(crate) fn certify(&mut self, number: u64, user: &str) {
-        let certificate = Token {
+    pub(crate) fn register_certificate(&mut self, number: u64, user: &str) {
+        let certificate = IssuedToken {
             is_certificate: true,
             ..self.token_for(0, user, "", 0)
         };
-        self.tokens.note(number, certificate);
+        self.tokens.register(number, certificate);
     }
 
-    fn token_for(&self, index: u64, user: &str, password: &str, since: u64) -> Token {
-        Token {
+    fn token_for(&self, index: u64, user: &str, password: &str, since: u64) -> IssuedToken {
+        IssuedToken {
             user: user.into(),
             index,
             auth_revision: self.accounts.revision(),
@@ -222,11 +222,11 @@ impl Model {
             is_certificate: false,
             refreshes: 0,
             refreshed_at: index,
-            end: None,
+            invalidation: None,
         }
     }
 
-    /// Executes a call that [`Model::decide`] has accepted, as the entry at `index`.
+    /// Executes a call that [`ReferenceModel::decide`] has accepted, as the entry at `index`.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
             Op::Put { .. }
@@ -270,14 +270,14 @@ impl Model {
                 self.look_up(op)
             }
             _ => {
-                let was_on = self.accounts.is_enabled();
+                let was_enabled = self.accounts.is_enabled();
                 self.accounts.perform(op);
-                self.passwords.note(index, op, &self.accounts);
+                self.passwords.record(index, op, &self.accounts);
                 match op {
                     Op::UserDelete { user } | Op::ChangePassword { user, .. } => {
                         self.tokens.end_epoch(Some(user), index);
                     }
-                    Op::AuthDisable {} if was_on => self.tokens.end_epoch(None, index),
+                    Op::AuthDisable {} if was_enabled => self.tokens.end_epoch(None, index),
                     _ => {}
                 }
                 Reply {
@@ -294,13 +294,14 @@ impl Model {
     }
 
     /// Returns the token of `login`, if one was issued.
-    pub(crate) fn token(&self, login: u64) -> Option<&Token> {
+    pub(crate) fn token(&self, login: u64) -> Option<&IssuedToken> {
         self.tokens.get(login)
     }
 
     /// Whether the token of `login` is valid: it has not been invalidated, and it belongs to its user's current epoch.
-    pub(crate) fn is_alive(&self, login: u64) -> bool {
-        self.token(login).is_some_and(|token| token.end.is_none())
+    pub(crate) fn is_token_valid(&self, login: u64) -> bool {
+        self.token(login)
+            .is_some_and(|token| token.invalidation.is_none())
             && self.is_of_current_epoch(login)
     }
 
@@ -325,13 +326,13 @@ impl Model {
     }
 
     /// Returns the number of tokens that have been invalidated so far.
-    pub(crate) fn tokens_ended(&self) -> u64 {
-        self.tokens.ended
+    pub(crate) fn invalidated_tokens(&self) -> u64 {
+        self.tokens.invalidated
     }
 
     /// Whether the token limits allow another token for `user`.
-    pub(crate) fn has_room(&self, user: &str) -> bool {
-        self.tokens.has_room(user)
+    pub(crate) fn can_issue_token(&self, user: &str) -> bool {
+        self.tokens.can_issue(user)
     }
 
     /// Applies the `token-refresh` entry at `index`. A refresh of an invalidated token has no effect.
@@ -347,7 +348,11 @@ impl Model {
         let mut ended = Vec::new();
         for note in notes {
             if self.tokens.refreshes(note.login_index) == Some(note.refresh_count) {
-                ended.extend(self.tokens.end(note.login_index, index, Ending::Expired));
+                ended.extend(self.tokens.invalidate(
+                    note.login_index,
+                    index,
+                    InvalidationCause::Expired,
+                ));
             }
         }
         ended

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 /// A user's password and epoch from a log index on.
 #[derive(Clone, Debug)]
-struct Since {
+struct PasswordRecord {
     index: u64,
     /// The password and the epoch before the AuthDisable floor is applied. `None` if the user was deleted.
     user: Option<(Text, u64)>,
@@ -17,23 +17,23 @@ struct Since {
 
 /// History of every user's passwords and epochs, by log index.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Passwords {
-    users: OrdMap<Text, Vector<Since>>,
+pub(crate) struct PasswordHistory {
+    users: OrdMap<Text, Vector<PasswordRecord>>,
     /// Log index of each AuthDisable, and the minimum epoch from that index on.
     floors: Vector<(u64, u64)>,
 }
 
-impl Passwords {
+impl PasswordHistory {
     /// Records the effect of `op`, the entry at `index`. `accounts` is the state after that entry.
-    pub(super) fn note(&mut self, index: u64, op: &Op, accounts: &Accounts) {
+    pub(super) fn record(&mut self, index: u64, op: &Op, accounts: &Accounts) {
         match op {
             Op::UserAdd { user, .. }
             | Op::UserDelete { user }
             | Op::ChangePassword { user, .. } => {
                 let found = accounts.user(user);
-                let user_now = found.map(|found| (found.password.clone(), found.renewed));
-                let past = self.users.entry(user.clone()).or_default();
-                past.push_back(Since {
+                let user_now = found.map(|found| (found.password.clone(), found.password_revision));
+                let records = self.users.entry(user.clone()).or_default();
+                records.push_back(PasswordRecord {
                     index,
                     user: user_now,
                 });
@@ -51,14 +51,14 @@ impl Passwords {
         window: RangeInclusive<u64>,
     ) -> Vec<u64> {
         let mut epochs = Vec::new();
-        for (stretch, base) in self.stretches_with(user, password, window) {
-            let first_floor = self.floor_at(*stretch.start());
+        for (interval, base) in self.intervals_with(user, password, window) {
+            let first_floor = self.floor_at(*interval.start());
             let later = self
                 .floors
                 .iter()
                 .rev()
-                .take_while(|(index, _)| index > stretch.start())
-                .filter(|(index, _)| stretch.contains(index))
+                .take_while(|(index, _)| index > interval.start())
+                .filter(|(index, _)| interval.contains(index))
                 .map(|(_, floor)| base.max(*floor));
             epochs.push(base.max(first_floor));
             epochs.extend(later);
@@ -75,34 +75,34 @@ impl Passwords {
         password: &str,
         window: RangeInclusive<u64>,
     ) -> Option<u64> {
-        let stretches = self.stretches_with(user, password, window);
-        stretches.iter().map(|(stretch, _)| *stretch.end()).max()
+        let intervals = self.intervals_with(user, password, window);
+        intervals.iter().map(|(interval, _)| *interval.end()).max()
     }
 
     /// Returns the intervals of `window` in which `password` was correct, each with its epoch before the AuthDisable
     /// floor is applied.
-    fn stretches_with(
+    fn intervals_with(
         &self,
         user: &str,
         password: &str,
         window: RangeInclusive<u64>,
     ) -> Vec<(RangeInclusive<u64>, u64)> {
-        let mut stretches = Vec::new();
+        let mut intervals = Vec::new();
         let mut end = *window.end();
-        for since in self.users.get(user).into_iter().flatten().rev() {
-            let start = since.index.max(*window.start());
-            if let Some((had, base)) = &since.user
+        for record in self.users.get(user).into_iter().flatten().rev() {
+            let start = record.index.max(*window.start());
+            if let Some((had, base)) = &record.user
                 && had == password
                 && start <= end
             {
-                stretches.push((start..=end, *base));
+                intervals.push((start..=end, *base));
             }
-            if since.index <= *window.start() {
+            if record.index <= *window.start() {
                 break;
             }
-            end = end.min(since.index - 1);
+            end = end.min(record.index - 1);
         }
-        stretches
+        intervals
     }
 
     fn floor_at(&self, index: u64) -> u64 {
@@ -114,12 +114,12 @@ impl Passwords {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Model;
+    use super::super::ReferenceModel;
     use crate::record::Op;
     use crate::text::Text;
 
-    fn model() -> Model {
-        let mut model = Model::new();
+    fn model() -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         let user = || Text::from("alice");
         let add = |password: &str| Op::UserAdd {
             user: user(),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_are_those_in_which_the_password_was_right() {
+    fn epochs_with_returns_the_epochs_in_which_the_password_was_correct() {
         let model = model();
         let epochs = |password, window| model.passwords().epochs_with("alice", password, window);
         assert_eq!(epochs("old", 0..=20), [2, 4, 6]);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_right_index_is_the_one_before_the_change() {
+    fn last_with_returns_the_index_before_the_password_change() {
         let model = model();
         let last = |password, window| model.passwords().last_with("alice", password, window);
         assert_eq!(last("old", 0..=6), Some(4));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disable_starts_an_epoch_with_the_same_password() {
+    fn disabling_auth_starts_a_new_epoch_with_the_same_password() {
         let mut model = model();
         let root = |op: fn(Text) -> Op| op("root".into());
         let add = root(|user| Op::UserAdd {

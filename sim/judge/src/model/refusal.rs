@@ -200,7 +200,7 @@ mod tests {
     use super::Refusal;
 
     #[test]
-    fn every_refusal_is_known_by_its_text_and_by_its_message() {
+    fn every_error_is_parsed_from_its_text_and_its_grpc_message() {
         for refusal in Refusal::ALL {
             assert_eq!(Refusal::from_text(refusal.text()), Some(refusal));
             assert_eq!(

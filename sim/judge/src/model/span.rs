@@ -47,7 +47,7 @@ impl Span {
         let reaches = match (&self.end, &other.end) {
             (None, _) => true,
             (Some(_), None) => false,
-            (Some(end), Some(asked)) => asked <= end,
+            (Some(end), Some(other_end)) => other_end <= end,
         };
         self.first <= other.first && reaches
     }
@@ -116,7 +116,7 @@ pub(super) fn is_covered<'a>(
 mod tests {
     use super::*;
 
-    fn check(grants: &[(&str, &str)], asked: (&str, &str), expected: bool) {
+    fn check(grants: &[(&str, &str)], requested: (&str, &str), expected: bool) {
         let grants: Vec<Grant> = grants
             .iter()
             .map(|(key, end)| Grant {
@@ -125,11 +125,11 @@ mod tests {
                 range_end: (*end).into(),
             })
             .collect();
-        let span = Span::new(asked.0, asked.1);
+        let span = Span::new(requested.0, requested.1);
         assert_eq!(
             is_covered(grants.iter(), false, &span),
             expected,
-            "{grants:?} {asked:?}"
+            "{grants:?} {requested:?}"
         );
         assert!(
             !is_covered(grants.iter(), true, &span),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_needs_every_key_of_its_range() {
+    fn grants_must_cover_every_key_of_the_requested_range() {
         check(&[("a", "")], ("a", ""), true);
         check(&[("a", "")], ("b", ""), false);
         check(&[("a", "")], ("a", "b"), false);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_touch_and_wider_ones_cover() {
+    fn adjacent_ranges_touch_and_enclosing_ranges_cover() {
         let span = |(key, end)| Span::new(key, end);
         for (one, other, touch, cover) in [
             (("a", "c"), ("b", ""), true, true),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_needs_a_key_and_an_end_after_it() {
+    fn grant_needs_a_key_and_a_non_empty_range() {
         assert!(may_be_granted("a", ""));
         assert!(may_be_granted("a", "\0"));
         assert!(may_be_granted("\0", "\0"));

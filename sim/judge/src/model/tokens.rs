@@ -10,7 +10,7 @@ use imbl::{OrdMap, OrdSet};
 
 /// A credential known to the model: a simple token, a JWT or a client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Token {
+pub(crate) struct IssuedToken {
     /// Name of the user that the token identifies.
     pub user: Text,
     /// Log index of the login's entry.
@@ -33,83 +33,83 @@ pub(crate) struct Token {
     /// Log index of the last refresh, or of the login.
     pub refreshed_at: u64,
     /// The token's invalidation, if it has happened.
-    pub end: Option<End>,
+    pub invalidation: Option<TokenInvalidation>,
 }
 
 /// The log index at which a token was invalidated, and the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct TokenInvalidation {
     /// Index of the entry that invalidated the token.
     pub index: u64,
     /// Cause of the invalidation.
-    pub why: Ending,
+    pub cause: InvalidationCause,
 }
 
 /// The cause of a token's invalidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum InvalidationCause {
     /// The token was unused for too long.
     Expired,
     /// The user had too many tokens, so the login with this call number evicted this one.
-    MadeRoom(u64),
+    Evicted(u64),
     /// The user was deleted, the password was changed, or auth was disabled.
-    EpochMoved,
+    EpochChanged,
 }
 
 /// All tokens that were ever issued, with an index of those that are still live.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tokens {
+pub(super) struct TokenTable {
     rules: TokenRules,
     /// All tokens, by the call number of their login.
-    issued: OrdMap<u64, Token>,
+    issued: OrdMap<u64, IssuedToken>,
     /// Call number of each login, by the log index of its entry.
     logins: OrdMap<u64, u64>,
     /// Each user's live tokens as `(last refresh index, login index)`, least recently refreshed first.
-    held: OrdMap<Text, OrdSet<(u64, u64)>>,
-    held_in_all: u64,
+    live: OrdMap<Text, OrdSet<(u64, u64)>>,
+    live_count: u64,
     /// Number of tokens that have been invalidated.
-    pub(super) ended: u64,
+    pub(super) invalidated: u64,
 }
 
-impl Tokens {
-    pub(super) fn new(rules: TokenRules) -> Tokens {
-        Tokens {
+impl TokenTable {
+    pub(super) fn new(rules: TokenRules) -> TokenTable {
+        TokenTable {
             rules,
-            ..Tokens::default()
+            ..TokenTable::default()
         }
     }
 
-    pub(super) fn get(&self, login: u64) -> Option<&Token> {
+    pub(super) fn get(&self, login: u64) -> Option<&IssuedToken> {
         self.issued.get(&login)
     }
 
     /// Whether the limits allow another token for `user`. They always do if it evicts another token of the same user.
-    pub(super) fn has_room(&self, user: &str) -> bool {
-        self.is_full(user) || self.held_in_all < self.rules.total_max
+    pub(super) fn can_issue(&self, user: &str) -> bool {
+        self.is_at_user_limit(user) || self.live_count < self.rules.total_max
     }
 
     /// Whether another token for `user` would evict an existing one.
-    fn is_full(&self, user: &str) -> bool {
-        let held = self.held.get(user).map_or(0, OrdSet::len);
-        held > 0 && held as u64 >= self.rules.per_user_max
+    fn is_at_user_limit(&self, user: &str) -> bool {
+        let live = self.live.get(user).map_or(0, OrdSet::len);
+        live > 0 && live as u64 >= self.rules.per_user_max
     }
 
     /// Registers a JWT or a certificate, without counting it towards the limits.
-    pub(super) fn note(&mut self, call: u64, token: Token) {
+    pub(super) fn register(&mut self, call: u64, token: IssuedToken) {
         self.issued.insert(call, token);
     }
 
     /// Adds the token of `login`, evicting the user's least recently refreshed tokens if necessary.
-    pub(super) fn issue(&mut self, login: u64, token: Token) {
-        while self.is_full(&token.user) {
-            let Some((_, oldest)) = self.held.get(&token.user).and_then(OrdSet::get_min) else {
+    pub(super) fn issue(&mut self, login: u64, token: IssuedToken) {
+        while self.is_at_user_limit(&token.user) {
+            let Some((_, oldest)) = self.live.get(&token.user).and_then(OrdSet::get_min) else {
                 break;
             };
-            self.end(*oldest, token.index, Ending::MadeRoom(login));
+            self.invalidate(*oldest, token.index, InvalidationCause::Evicted(login));
         }
         let order = (token.refreshed_at, token.index);
-        let held = self.held.entry(token.user.clone()).or_default();
-        self.held_in_all += u64::from(held.insert(order).is_none());
+        let live = self.live.entry(token.user.clone()).or_default();
+        self.live_count += u64::from(live.insert(order).is_none());
         self.logins.insert(token.index, login);
         self.issued.insert(login, token);
     }
@@ -117,33 +117,38 @@ impl Tokens {
     /// Invalidates all live tokens of `user`, or of all users if it is `None`.
     pub(super) fn end_epoch(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
-        let held = self.held.iter().filter(of_user);
-        let ended: Vec<u64> = held
-            .flat_map(|(_, held)| held.iter().map(|(_, issued)| *issued))
+        let live = self.live.iter().filter(of_user);
+        let ended: Vec<u64> = live
+            .flat_map(|(_, live)| live.iter().map(|(_, issued)| *issued))
             .collect();
         for issued in ended {
-            self.end(issued, index, Ending::EpochMoved);
+            self.invalidate(issued, index, InvalidationCause::EpochChanged);
         }
     }
 
     pub(super) fn refresh(&mut self, issued: u64, index: u64) {
-        let Some(token) = held_token(&self.logins, &mut self.issued, issued) else {
+        let Some(token) = live_token(&self.logins, &mut self.issued, issued) else {
             return;
         };
-        let held = self.held.entry(token.user.clone()).or_default();
-        held.remove(&(token.refreshed_at, issued));
+        let live = self.live.entry(token.user.clone()).or_default();
+        live.remove(&(token.refreshed_at, issued));
         token.refreshed_at = index;
         token.refreshes += 1;
-        held.insert((index, issued));
+        live.insert((index, issued));
     }
 
     /// Invalidates the live token whose login is at log index `issued`. Returns the login's call number.
-    pub(super) fn end(&mut self, issued: u64, index: u64, why: Ending) -> Option<u64> {
-        let token = held_token(&self.logins, &mut self.issued, issued)?;
-        token.end = Some(End { index, why });
-        self.ended += 1;
-        if let Some(held) = self.held.get_mut(&token.user) {
-            self.held_in_all -= u64::from(held.remove(&(token.refreshed_at, issued)).is_some());
+    pub(super) fn invalidate(
+        &mut self,
+        issued: u64,
+        index: u64,
+        cause: InvalidationCause,
+    ) -> Option<u64> {
+        let token = live_token(&self.logins, &mut self.issued, issued)?;
+        token.invalidation = Some(TokenInvalidation { index, cause });
+        self.invalidated += 1;
+        if let Some(live) = self.live.get_mut(&token.user) {
+            self.live_count -= u64::from(live.remove(&(token.refreshed_at, issued)).is_some());
         }
         self.logins.get(&issued).copied()
     }
@@ -155,23 +160,23 @@ impl Tokens {
 }
 
 /// Returns the token whose login is at log index `issued`, if it is still live.
-fn held_token<'t>(
+fn live_token<'t>(
     logins: &OrdMap<u64, u64>,
-    tokens: &'t mut OrdMap<u64, Token>,
+    tokens: &'t mut OrdMap<u64, IssuedToken>,
     issued: u64,
-) -> Option<&'t mut Token> {
+) -> Option<&'t mut IssuedToken> {
     let token = tokens.get_mut(logins.get(&issued)?)?;
-    token.end.is_none().then_some(token)
+    token.invalidation.is_none().then_some(token)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Ending;
-    use crate::model::Model;
+    use super::InvalidationCause;
+    use crate::model::ReferenceModel;
     use crate::record::{Op, TokenNote, TokenRules};
 
-    fn model(per_user_max: u64, total_max: u64) -> Model {
-        let mut model = Model::with_rules(TokenRules {
+    fn model(per_user_max: u64, total_max: u64) -> ReferenceModel {
+        let mut model = ReferenceModel::with_rules(TokenRules {
             per_user_max,
             total_max,
             ..TokenRules::default()
@@ -184,7 +189,7 @@ mod tests {
     }
 
     /// Issues a token to `user`, using `index` as both the log index and the call number.
-    fn log_in(model: &mut Model, index: u64, user: &str) {
+    fn log_in(model: &mut ReferenceModel, index: u64, user: &str) {
         assert!(model.issue(index, index, user, "p", index));
     }
 
@@ -195,12 +200,14 @@ mod tests {
         }]
     }
 
-    fn alive(model: &Model) -> Vec<u64> {
-        (0..20).filter(|login| model.is_alive(*login)).collect()
+    fn alive(model: &ReferenceModel) -> Vec<u64> {
+        (0..20)
+            .filter(|login| model.is_token_valid(*login))
+            .collect()
     }
 
     #[test]
-    fn the_least_recently_refreshed_token_of_the_user_makes_room() {
+    fn users_least_recently_refreshed_token_is_evicted() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
@@ -210,12 +217,12 @@ mod tests {
         assert_eq!(alive(&model), [3, 4, 7]);
         log_in(&mut model, 8, "alice");
         assert_eq!(alive(&model), [4, 7, 8]);
-        let end = model.token(3).unwrap().end.unwrap();
-        assert_eq!((end.index, end.why), (8, Ending::MadeRoom(8)));
+        let end = model.token(3).unwrap().invalidation.unwrap();
+        assert_eq!((end.index, end.cause), (8, InvalidationCause::Evicted(8)));
     }
 
     #[test]
-    fn of_tokens_refreshed_by_one_entry_the_older_login_makes_room() {
+    fn older_login_is_evicted_among_tokens_refreshed_by_the_same_entry() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "alice");
@@ -225,20 +232,20 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_has_room_only_for_who_makes_it() {
+    fn full_table_admits_only_logins_that_evict_their_users_own_token() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
-            assert!(model.has_room(user));
+            assert!(model.can_issue_token(user));
             log_in(&mut model, index, user);
         }
-        assert!(model.has_room("alice"), "by ending one of her own");
-        assert!(!model.has_room("bob"));
+        assert!(model.can_issue_token("alice"), "by ending one of her own");
+        assert!(!model.can_issue_token("bob"));
         model.expire(6, &note(3, 0));
-        assert!(model.has_room("bob"));
+        assert!(model.can_issue_token("bob"));
     }
 
     #[test]
-    fn an_expiry_counts_only_for_the_uses_that_it_has_seen() {
+    fn expiry_takes_effect_only_with_the_current_refresh_count() {
         let mut model = model(9, 9);
         log_in(&mut model, 3, "alice");
         model.refresh(4, &note(3, 0));
@@ -248,20 +255,20 @@ mod tests {
         assert_eq!(model.expire(7, &note(3, 1)), [3]);
         assert_eq!(model.expire(8, &note(3, 1)), [0u64; 0], "it has ended");
         assert_eq!(alive(&model), [0u64; 0]);
-        assert_eq!(model.token(3).unwrap().end.unwrap().index, 7);
+        assert_eq!(model.token(3).unwrap().invalidation.unwrap().index, 7);
     }
 
     #[test]
-    fn what_moves_the_epoch_frees_the_room() {
+    fn password_change_frees_the_users_token_slots() {
         let mut model = model(9, 2);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
-        assert!(!model.has_room("alice"));
+        assert!(!model.can_issue_token("alice"));
         let (user, password) = ("alice".into(), "q".into());
         model.perform(5, &Op::ChangePassword { user, password });
         assert_eq!(alive(&model), [4]);
-        assert!(model.has_room("bob"));
-        let end = model.token(3).unwrap().end.unwrap();
-        assert_eq!((end.index, end.why), (5, Ending::EpochMoved));
+        assert!(model.can_issue_token("bob"));
+        let end = model.token(3).unwrap().invalidation.unwrap();
+        assert_eq!((end.index, end.cause), (5, InvalidationCause::EpochChanged));
     }
 }

@@ -6,7 +6,7 @@ use crate::record::{Compare, Op, Operand, Pair, Relation, Reply};
 use crate::text::Text;
 
 /// A key-value call that is being executed against the keyspace.
-pub(super) struct Work<'a> {
+pub(super) struct KeyspaceTxn<'a> {
     keys: &'a mut Keyspace,
     /// Revision of the call's changes.
     revision: i64,
@@ -16,16 +16,16 @@ pub(super) struct Work<'a> {
 /// The branch that a transaction takes, with the same information for each operation in that branch. Empty for an
 /// operation that is not a transaction.
 #[derive(Default)]
-struct Path {
+struct BranchPath {
     succeeded: bool,
-    inner: Vec<Path>,
+    inner: Vec<BranchPath>,
 }
 
 impl Keyspace {
     /// Starts executing a key-value call at the next revision.
-    pub(super) fn begin(&mut self) -> Work<'_> {
+    pub(super) fn begin(&mut self) -> KeyspaceTxn<'_> {
         let revision = self.revision() + 1;
-        Work {
+        KeyspaceTxn {
             keys: self,
             revision,
             changed: false,
@@ -65,23 +65,23 @@ impl Keyspace {
         }
     }
 
-    fn path(&self, op: &Op) -> Path {
+    fn path(&self, op: &Op) -> BranchPath {
         let Op::Txn {
             compare,
             success,
             failure,
         } = op
         else {
-            return Path::default();
+            return BranchPath::default();
         };
         let succeeded = self.holds(compare);
         let branch = if succeeded { success } else { failure };
         let inner = branch.iter().map(|op| self.path(op)).collect();
-        Path { succeeded, inner }
+        BranchPath { succeeded, inner }
     }
 }
 
-impl Work<'_> {
+impl KeyspaceTxn<'_> {
     /// Whether the call has written anything.
     pub(super) fn changed(&self) -> bool {
         self.changed
@@ -91,10 +91,10 @@ impl Work<'_> {
     /// the keys as they were before the first change (`compareToPath` in etcd's `server/etcdserver/txn/txn.go`).
     pub(super) fn run(&mut self, op: &Op) -> Reply {
         let path = self.keys.path(op);
-        self.follow(op, &path)
+        self.run_on_path(op, &path)
     }
 
-    fn follow(&mut self, op: &Op, path: &Path) -> Reply {
+    fn run_on_path(&mut self, op: &Op, path: &BranchPath) -> Reply {
         match op {
             Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {
@@ -136,7 +136,7 @@ impl Work<'_> {
                 let succeeded = path.succeeded;
                 let branch = if succeeded { success } else { failure };
                 let steps = branch.iter().zip(&path.inner);
-                let responses = steps.map(|(op, path)| self.follow(op, path)).collect();
+                let responses = steps.map(|(op, path)| self.run_on_path(op, path)).collect();
                 Reply {
                     succeeded: Some(succeeded),
                     responses,
@@ -169,13 +169,13 @@ impl Work<'_> {
 
     pub(super) fn delete(&mut self, key: &str, range_end: &str, prev_kv: bool) -> Reply {
         let found = self.keys.pairs(key, range_end, i64::MAX);
-        let gone: Vec<Pair> = found.into_iter().cloned().collect();
-        for pair in &gone {
+        let deleted: Vec<Pair> = found.into_iter().cloned().collect();
+        for pair in &deleted {
             self.keys.write(&pair.key, self.revision, None);
             self.changed = true;
         }
-        let count = i64::try_from(gone.len()).unwrap_or(i64::MAX);
-        let kvs = if prev_kv { gone } else { Vec::new() };
+        let count = i64::try_from(deleted.len()).unwrap_or(i64::MAX);
+        let kvs = if prev_kv { deleted } else { Vec::new() };
         Reply {
             kvs,
             count,
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_and_revisions_count_as_etcd_counts_them() {
+    fn versions_and_revisions_follow_etcd_semantics() {
         let mut keys = Keyspace::default();
         assert_eq!(keys.perform(&put("a", "1")).kvs, []);
         assert_eq!(keys.perform(&put("a", "2")).kvs, [pair("1", 2, 2, 1)]);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_has_one_revision_and_sees_its_own_writes() {
+    fn transaction_has_one_revision_and_sees_its_own_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let compare = Compare {
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn comparisons_of_inner_transactions_see_nothing_of_the_outer_ones() {
+    fn nested_comparisons_do_not_see_the_outer_transactions_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let inner = |value: &str| Op::Txn {
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_key_has_version_zero_and_no_value() {
+    fn missing_key_has_version_zero_and_no_value() {
         let keys = Keyspace::default();
         let holds = |equals| {
             keys.holds(&[Compare {

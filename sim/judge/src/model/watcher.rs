@@ -1,13 +1,13 @@
 //! Decides whether an open watch may continue. The decision is repeated at each auth change, and does not depend on the
 //! expiry of the token that opened the watch.
 
-use super::{Caller, Model, Refusal, Token};
+use super::{Caller, IssuedToken, ReferenceModel, Refusal};
 use crate::record::Op;
 use crate::text::Text;
 
 /// The identity under which a watch was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Watcher {
+pub(crate) enum WatcherIdentity {
     /// An anonymous caller, which may watch only while auth is disabled.
     Anonymous,
     /// A user identified by a simple token.
@@ -26,50 +26,50 @@ pub(crate) enum Watcher {
     },
 }
 
-impl Model {
+impl ReferenceModel {
     /// Returns the identity of a watch that `caller` opens in this state. A simple token identifies no user while auth
     /// is disabled.
-    pub(crate) fn watcher(&self, caller: Caller) -> Watcher {
+    pub(crate) fn watcher(&self, caller: Caller) -> WatcherIdentity {
         let Caller::Bearer { login } = caller else {
-            return Watcher::Anonymous;
+            return WatcherIdentity::Anonymous;
         };
         let certified = self.token(login).filter(|token| token.is_certificate);
-        if let Some(Token { user, .. }) = certified {
+        if let Some(IssuedToken { user, .. }) = certified {
             let (name, claim) = (user.clone(), u64::MAX); // No epoch change invalidates a certificate.
-            return Watcher::Claimed { name, claim };
+            return WatcherIdentity::Claimed { name, claim };
         }
         if let Some((token, claim)) = self.token(login).and_then(|t| Some((t, t.claim?))) {
             let name = token.user.clone();
             return match claim <= self.accounts.revision() {
-                true => Watcher::Claimed { name, claim },
-                false => Watcher::Anonymous, // A JWT with a future auth revision is ignored.
+                true => WatcherIdentity::Claimed { name, claim },
+                false => WatcherIdentity::Anonymous, // A JWT with a future auth revision is ignored.
             };
         }
         let token = self.token(login).filter(|_| self.accounts.is_enabled());
         let user = token.and_then(|token| {
             let epoch = self.accounts.epoch(&token.user)?;
             let name = token.user.clone();
-            Some(Watcher::User { name, epoch })
+            Some(WatcherIdentity::User { name, epoch })
         });
-        user.unwrap_or(Watcher::Anonymous)
+        user.unwrap_or(WatcherIdentity::Anonymous)
     }
 
     /// Checks whether the open watch that was requested with `op` may continue.
     ///
     /// # Errors
     /// Returns the error with which the watch must be cancelled.
-    pub(crate) fn keep(&self, watcher: &Watcher, op: &Op) -> Result<(), Refusal> {
+    pub(crate) fn check_watch(&self, watcher: &WatcherIdentity, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() {
             return Ok(());
         }
         let (name, last_epoch) = match watcher {
-            Watcher::Anonymous => return Err(Refusal::UserEmpty),
-            Watcher::User { name, epoch } => (name, epoch),
-            Watcher::Claimed { name, claim } => (name, claim),
+            WatcherIdentity::Anonymous => return Err(Refusal::UserEmpty),
+            WatcherIdentity::User { name, epoch } => (name, epoch),
+            WatcherIdentity::Claimed { name, claim } => (name, claim),
         };
         match self.accounts.epoch(name) {
             Some(now) if now > *last_epoch => Err(Refusal::InvalidToken),
-            Some(_) if self.accounts.may(name, &self.keys.in_full(op)) => Ok(()),
+            Some(_) if self.accounts.may(name, &self.keys.with_leased_keys(op)) => Ok(()),
             _ => Err(Refusal::PermissionDenied),
         }
     }

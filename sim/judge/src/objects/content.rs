@@ -9,57 +9,57 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Number of trailing characters displayed of a long string. The end is shown because it holds the latest appends.
-const SHOWN: usize = 60;
+const DISPLAY_CHARS_MAX: usize = 60;
 
 /// An immutable string with cheap appending and comparison. Clones share their memory.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
-    last: Option<Arc<Piece>>,
+    last: Option<Arc<ContentPiece>>,
     /// Length of the string in bytes.
     bytes: usize,
-    print: Fingerprint,
+    fingerprint: RollingHash,
 }
 
 /// One appended piece of a string, linked to the pieces before it.
 #[derive(Debug)]
-struct Piece {
+struct ContentPiece {
     text: Text,
-    before: Option<Arc<Piece>>,
+    before: Option<Arc<ContentPiece>>,
 }
 
 impl Content {
     /// Returns this string with `more` appended.
     #[must_use]
     pub fn followed_by(&self, more: &Content) -> Content {
-        let behind = |before: Option<Arc<Piece>>, text: &Text| {
+        let append = |before: Option<Arc<ContentPiece>>, text: &Text| {
             let text = text.clone();
-            Some(Arc::new(Piece { text, before }))
+            Some(Arc::new(ContentPiece { text, before }))
         };
         let last = match &more.last {
             None => self.last.clone(),
-            Some(piece) if piece.before.is_none() => behind(self.last.clone(), &piece.text),
+            Some(piece) if piece.before.is_none() => append(self.last.clone(), &piece.text),
             Some(_) => {
                 let pieces: Vec<&Text> = more.pieces().collect();
                 let pieces = pieces.into_iter().rev();
-                pieces.fold(self.last.clone(), behind)
+                pieces.fold(self.last.clone(), append)
             }
         };
         Content {
             last,
             bytes: self.bytes + more.bytes,
-            print: self.print.followed_by(more.print),
+            fingerprint: self.fingerprint.followed_by(more.fingerprint),
         }
     }
 
     /// Returns whether this string is a prefix of `other`.
     pub fn begins(&self, other: &Content) -> bool {
         let pieces: Vec<&str> = other.pieces().map(Text::as_str).collect();
-        let own;
+        let joined;
         let other = match pieces.as_slice() {
             [one] => one,
             many => {
-                own = many.iter().rev().copied().collect::<String>();
-                own.as_str()
+                joined = many.iter().rev().copied().collect::<String>();
+                joined.as_str()
             }
         };
         let Some(mut rest) = other.get(..self.bytes) else {
@@ -79,7 +79,7 @@ impl Content {
     }
 }
 
-impl Drop for Piece {
+impl Drop for ContentPiece {
     /// Drops the chain iteratively, because recursion over a long chain would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
@@ -95,19 +95,19 @@ impl From<&str> for Content {
             return Content::default();
         }
         Content {
-            last: Some(Arc::new(Piece {
+            last: Some(Arc::new(ContentPiece {
                 text: Text::from(text),
                 before: None,
             })),
             bytes: text.len(),
-            print: Fingerprint::of(text.as_bytes()),
+            fingerprint: RollingHash::of(text.as_bytes()),
         }
     }
 }
 
 impl PartialEq for Content {
     fn eq(&self, other: &Content) -> bool {
-        self.print == other.print
+        self.fingerprint == other.fingerprint
     }
 }
 
@@ -115,7 +115,7 @@ impl Eq for Content {}
 
 impl Hash for Content {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.print.hash(state);
+        self.fingerprint.hash(state);
     }
 }
 
@@ -124,15 +124,19 @@ impl fmt::Display for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut end = Vec::new();
         'pieces: for piece in self.pieces() {
-            for letter in piece.chars().rev() {
-                if end.len() > SHOWN {
+            for ch in piece.chars().rev() {
+                if end.len() > DISPLAY_CHARS_MAX {
                     break 'pieces;
                 }
-                end.push(letter);
+                end.push(ch);
             }
         }
-        let dots = if end.len() > SHOWN { "…" } else { "" };
-        let end: String = end.into_iter().take(SHOWN).collect();
+        let dots = if end.len() > DISPLAY_CHARS_MAX {
+            "…"
+        } else {
+            ""
+        };
+        let end: String = end.into_iter().take(DISPLAY_CHARS_MAX).collect();
         let end: String = end.chars().rev().collect();
         write!(f, "\"{dots}{}\"", end.escape_debug())
     }
@@ -141,7 +145,7 @@ impl fmt::Display for Content {
 /// Polynomial hash of a string in two bases, modulo a prime. Two different strings collide with a probability of about
 /// 1 in (2^61)^2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Fingerprint {
+struct RollingHash {
     /// Hash value for each base.
     rest: [u64; 2],
     /// Each base raised to the string's length. Concatenation multiplies the hash of a prefix by this factor.
@@ -153,32 +157,32 @@ const PRIME: u64 = (1 << 61) - 1;
 
 const BASES: [u64; 2] = [0x0d6e_8feb_8665_9fd9, 0x1a2b_f58b_3c6e_f373];
 
-impl Default for Fingerprint {
+impl Default for RollingHash {
     fn default() -> Self {
-        Fingerprint {
+        RollingHash {
             rest: [0; 2],
             shift: [1; 2],
         }
     }
 }
 
-impl Fingerprint {
-    fn of(bytes: &[u8]) -> Fingerprint {
-        let of_byte = |byte: &u8| Fingerprint {
+impl RollingHash {
+    fn of(bytes: &[u8]) -> RollingHash {
+        let of_byte = |byte: &u8| RollingHash {
             rest: [u64::from(*byte) + 1; 2],
             shift: BASES,
         };
         let all = bytes.iter().map(of_byte);
-        all.fold(Fingerprint::default(), Fingerprint::followed_by)
+        all.fold(RollingHash::default(), RollingHash::followed_by)
     }
 
-    fn followed_by(self, more: Fingerprint) -> Fingerprint {
+    fn followed_by(self, more: RollingHash) -> RollingHash {
         let rest = |lane: usize| {
-            let moved = times(self.rest[lane], more.shift[lane]) + more.rest[lane];
+            let moved = mul_mod(self.rest[lane], more.shift[lane]) + more.rest[lane];
             if moved >= PRIME { moved - PRIME } else { moved }
         };
-        let shift = |lane: usize| times(self.shift[lane], more.shift[lane]);
-        Fingerprint {
+        let shift = |lane: usize| mul_mod(self.shift[lane], more.shift[lane]);
+        RollingHash {
             rest: [rest(0), rest(1)],
             shift: [shift(0), shift(1)],
         }
@@ -186,7 +190,7 @@ impl Fingerprint {
 }
 
 /// Multiplies two numbers below `PRIME`, modulo `PRIME`.
-fn times(one: u64, other: u64) -> u64 {
+fn mul_mod(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
     let low = u64::try_from(product & u128::from(PRIME)).expect("61 bits");
     let high = u64::try_from(product >> 61).expect("61 bits, because both factors have no more");
@@ -199,21 +203,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_the_same_however_it_was_put_together() {
-        let put_together = |pieces: &[&str]| {
+    fn equality_does_not_depend_on_how_content_was_appended() {
+        let concatenate = |pieces: &[&str]| {
             let pieces = pieces.iter().map(|piece| Content::from(*piece));
             pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
         };
-        assert_eq!(put_together(&["a", "bc", ""]), put_together(&["ab", "c"]));
-        assert_eq!(put_together(&["a", "bc"]), Content::from("abc"));
+        assert_eq!(concatenate(&["a", "bc", ""]), concatenate(&["ab", "c"]));
+        assert_eq!(concatenate(&["a", "bc"]), Content::from("abc"));
         for other in ["acb", "ab", "abcd", "", "\0abc", "abc\0"] {
             assert_ne!(Content::from("abc"), Content::from(other));
         }
-        assert_eq!(put_together(&["x 1", "\ny"]).to_string(), "\"x 1\\ny\"");
+        assert_eq!(concatenate(&["x 1", "\ny"]).to_string(), "\"x 1\\ny\"");
     }
 
     #[test]
-    fn a_text_of_many_pieces_can_be_dropped() {
+    fn dropping_a_million_pieces_does_not_overflow_the_stack() {
         let more = Content::from("a");
         let long = (0..1_000_000).fold(Content::default(), |all, _| all.followed_by(&more));
         drop(long.clone());
@@ -221,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_begins_with_each_of_its_beginnings() {
+    fn begins_is_true_exactly_for_prefixes() {
         let begins = |pieces: [&str; 2], whole: &str| {
             let [one, two] = pieces.map(Content::from);
             one.followed_by(&two).begins(&Content::from(whole))
@@ -237,13 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_text_the_end_is_shown() {
-        let long = Content::from("a").followed_by(&Content::from("bc".repeat(SHOWN).as_str()));
+    fn display_shows_only_the_end_of_long_content() {
+        let long =
+            Content::from("a").followed_by(&Content::from("bc".repeat(DISPLAY_CHARS_MAX).as_str()));
         let shown = long.to_string();
         assert!(
             shown.starts_with("\"…bcb") && shown.ends_with("bc\""),
             "{shown}"
         );
-        assert_eq!(shown.chars().count(), SHOWN + 3);
+        assert_eq!(shown.chars().count(), DISPLAY_CHARS_MAX + 3);
     }
 }

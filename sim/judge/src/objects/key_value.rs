@@ -48,15 +48,17 @@ impl Model for KeyValue {
 
     fn step(
         &self,
-        held: &Content,
+        current: &Content,
         call: &KeyValueCall,
         answer: Option<&KeyValueAnswer>,
     ) -> Option<Content> {
         match (&call.act, answer) {
-            (KeyValueAct::Get, Some(KeyValueAnswer::Value(told))) if told != held => None,
-            (KeyValueAct::Get, _) => Some(held.clone()),
+            (KeyValueAct::Get, Some(KeyValueAnswer::Value(returned))) if returned != current => {
+                None
+            }
+            (KeyValueAct::Get, _) => Some(current.clone()),
             (KeyValueAct::Put(value), _) => Some(value.clone()),
-            (KeyValueAct::Append(more), _) => Some(held.followed_by(more)),
+            (KeyValueAct::Append(more), _) => Some(current.followed_by(more)),
         }
     }
 
@@ -68,9 +70,9 @@ impl Model for KeyValue {
         matches!(call.act, KeyValueAct::Put(_))
     }
 
-    fn can_reach(&self, held: &Content, _read: &KeyValueCall, answer: &KeyValueAnswer) -> bool {
+    fn can_reach(&self, current: &Content, _read: &KeyValueCall, answer: &KeyValueAnswer) -> bool {
         match answer {
-            KeyValueAnswer::Value(told) => held.begins(told),
+            KeyValueAnswer::Value(returned) => current.begins(returned),
             KeyValueAnswer::Done => true,
         }
     }
@@ -92,7 +94,7 @@ impl Model for KeyValue {
         }
     }
 
-    fn tell_state(&self, held: &Content) -> String {
-        held.to_string()
+    fn tell_state(&self, current: &Content) -> String {
+        current.to_string()
     }
 }

@@ -85,13 +85,13 @@ impl Model for Register {
         answer: Option<&RegisterAnswer>,
     ) -> Option<Text> {
         use RegisterAnswer::{Done, Other, Value};
-        let (after, right) = match &call.act {
+        let (after, expected) = match &call.act {
             RegisterAct::Read => (held, Value(held.clone())),
             RegisterAct::Write(value) => (value, Done),
             RegisterAct::Cas { from, to } if from == held => (to, Done),
             RegisterAct::Cas { .. } => (held, Other),
         };
-        let fits = answer.is_none_or(|answer| *answer == right);
+        let fits = answer.is_none_or(|answer| *answer == expected);
         fits.then(|| after.clone())
     }
 

@@ -43,8 +43,8 @@ impl Model for VersionedRegister {
             RegisterAct::Cas { from, .. } => from == held,
         };
         let version = version + u64::from(changes);
-        let said = answer.and_then(|answer| answer.version);
-        let fits = said.is_none_or(|said| said == version);
+        let reported = answer.and_then(|answer| answer.version);
+        let fits = reported.is_none_or(|reported| reported == version);
         fits.then_some((version, after))
     }
 

@@ -138,14 +138,14 @@ impl TryFrom<Written> for Compare {
 impl From<Compare> for Written {
     fn from(compare: Compare) -> Written {
         let (relation, operand) = compare.terms();
-        let under = |field| (relation == field).then(|| operand.clone());
+        let operand_for = |field| (relation == field).then(|| operand.clone());
         Written {
             key: compare.key.clone(),
             range_end: compare.range_end().into(),
-            equals: under(Relation::Equals),
-            differs: under(Relation::Differs),
-            greater: under(Relation::Greater),
-            less: under(Relation::Less),
+            equals: operand_for(Relation::Equals),
+            differs: operand_for(Relation::Differs),
+            greater: operand_for(Relation::Greater),
+            less: operand_for(Relation::Less),
         }
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comparison_is_written_as_it_was_read() {
+    fn comparison_round_trips_through_json() {
         for text in [
             r#"{"key":"a","equals":{"version":1}}"#,
             r#"{"key":"a","range_end":"b","less":{"lease":7}}"#,
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_has_one_relation() {
+    fn comparison_without_exactly_one_relation_is_rejected() {
         for text in [
             r#"{"key":"a"}"#,
             r#"{"key":"a","less":{"lease":7},"equals":{"lease":7}}"#,

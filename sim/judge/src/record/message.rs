@@ -43,11 +43,11 @@ pub enum MessageEnd {
 /// Serialised form of [`Messages`], with the fields in the same order. The list has two values per message: the time
 /// since the previous message was sent, and then the latency or the reason why the message did not arrive.
 #[derive(Serialize, Deserialize)]
-struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<Figure>);
+struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<DeliveryValue>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum Figure {
+enum DeliveryValue {
     Time(u64),
     Reason(Text),
     Open,
@@ -56,13 +56,13 @@ enum Figure {
 impl From<Messages> for Row {
     fn from(messages: Messages) -> Row {
         let mut before = 0;
-        let mut figures = Vec::with_capacity(2 * messages.sent.len());
+        let mut values = Vec::with_capacity(2 * messages.sent.len());
         for (sent, end) in messages.sent {
-            figures.push(Figure::Time(sent.saturating_sub(before)));
-            figures.push(match end {
-                MessageEnd::Arrived(at) => Figure::Time(at.saturating_sub(sent)),
-                MessageEnd::Lost(reason) => Figure::Reason(reason),
-                MessageEnd::Open => Figure::Open,
+            values.push(DeliveryValue::Time(sent.saturating_sub(before)));
+            values.push(match end {
+                MessageEnd::Arrived(at) => DeliveryValue::Time(at.saturating_sub(sent)),
+                MessageEnd::Lost(reason) => DeliveryValue::Reason(reason),
+                MessageEnd::Open => DeliveryValue::Open,
             });
             before = sent;
         }
@@ -74,7 +74,7 @@ impl From<Messages> for Row {
             messages.index,
             messages.entries,
             messages.commit,
-            figures,
+            values,
         )
     }
 }
@@ -84,19 +84,21 @@ impl TryFrom<Row> for Messages {
 
     fn try_from(row: Row) -> Result<Messages, &'static str> {
         const TOO_LATE: &str = "a message at a time that no run reaches";
-        let Row(from, to, kind, term, index, entries, commit, figures) = row;
-        let mut sent = Vec::with_capacity(figures.len() / 2);
+        let Row(from, to, kind, term, index, entries, commit, values) = row;
+        let mut sent = Vec::with_capacity(values.len() / 2);
         let mut at: u64 = 0;
-        let mut figures = figures.into_iter();
-        while let Some(after) = figures.next() {
-            let (Figure::Time(after), Some(end)) = (after, figures.next()) else {
+        let mut values = values.into_iter();
+        while let Some(after) = values.next() {
+            let (DeliveryValue::Time(after), Some(end)) = (after, values.next()) else {
                 return Err("each message has two figures, and the first is a time");
             };
             at = at.checked_add(after).ok_or(TOO_LATE)?;
             let end = match end {
-                Figure::Time(took) => MessageEnd::Arrived(at.checked_add(took).ok_or(TOO_LATE)?),
-                Figure::Reason(reason) => MessageEnd::Lost(reason),
-                Figure::Open => MessageEnd::Open,
+                DeliveryValue::Time(took) => {
+                    MessageEnd::Arrived(at.checked_add(took).ok_or(TOO_LATE)?)
+                }
+                DeliveryValue::Reason(reason) => MessageEnd::Lost(reason),
+                DeliveryValue::Open => MessageEnd::Open,
             };
             sent.push((at, end));
         }

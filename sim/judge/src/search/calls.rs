@@ -1,8 +1,8 @@
 //! Extracts the calls of a history as the clients saw them: send time, end time and response. Member records are not
 //! read.
 
+use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
-use crate::noncommittal::tells_nothing;
 use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ pub(super) const NEVER: usize = usize::MAX;
 
 /// Result of a call, as the search interprets it.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Told<'h> {
+pub(super) enum CallResult<'h> {
     /// The call succeeded with this response.
     Done(&'h Reply),
     /// The call was rejected with an error that the model can verify, and had no effect.
@@ -21,12 +21,12 @@ pub(super) enum Told<'h> {
     Unknown,
     /// The call was rejected as malformed, or the cluster could not serve it. It had no effect and reveals nothing
     /// about the state.
-    Nothing,
+    NoEffect,
 }
 
 /// A call as its client observed it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Call<'h> {
+pub(super) struct ObservedCall<'h> {
     pub(super) number: u64,
     pub(super) client: &'h str,
     pub(super) member: u64,
@@ -41,18 +41,18 @@ pub(super) struct Call<'h> {
     /// Index of the call's return event, or [`NEVER`] if there is none. `ended_us` is its time in microseconds.
     pub(super) ended: usize,
     pub(super) ended_us: u64,
-    pub(super) told: Told<'h>,
+    pub(super) result: CallResult<'h>,
     /// Whether the token rules allow the call's token to have expired or been evicted.
-    pub(super) may_have_died: bool,
+    pub(super) token_may_have_expired: bool,
     /// For a login: whether any call presents its token.
     pub(super) token_is_used: bool,
     /// Whether this serializable read must be placed in the order like a linearizable call.
-    pub(super) takes_place: bool,
+    pub(super) is_placed_read: bool,
 }
 
 /// A call that the search cannot check, and the reason.
 #[derive(Debug)]
-pub(super) struct Unreadable {
+pub(super) struct UnsupportedCall {
     pub(super) sentence: String,
     pub(super) call: u64,
 }
@@ -67,9 +67,9 @@ pub(super) struct Unreadable {
 /// - a watch, whose response spans many states;
 /// - a call that reports one member's state or has less common options;
 /// - a call authenticated by a certificate, or one that yields a JWT, which carries its own expiry.
-pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
-    let mut calls: Vec<Call<'_>> = Vec::new();
-    let mut places = BTreeMap::new();
+pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, UnsupportedCall> {
+    let mut calls: Vec<ObservedCall<'_>> = Vec::new();
+    let mut indices = BTreeMap::new();
     let mut certified = BTreeSet::new();
     let mut users: BTreeMap<u64, &str> = BTreeMap::new();
     for (event, at) in history.events.iter().enumerate() {
@@ -84,15 +84,15 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
                 if let Op::Login { user, .. } = &**op {
                     users.insert(*number, user);
                 }
-                check(*number, client, op, history.header.retention.is_some())?;
+                ensure_supported(*number, client, op, history.header.retention.is_some())?;
                 if token.is_none() && certified.contains(client) {
-                    return Err(Unreadable {
+                    return Err(UnsupportedCall {
                         sentence: format!("call {number} comes from whom a certificate names"),
                         call: *number,
                     });
                 }
-                places.insert(*number, calls.len());
-                calls.push(Call {
+                indices.insert(*number, calls.len());
+                calls.push(ObservedCall {
                     number: *number,
                     client,
                     member: *member,
@@ -103,17 +103,17 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
                     sent_us: at.at_us,
                     ended: NEVER,
                     ended_us: u64::MAX,
-                    told: Told::Unknown,
-                    may_have_died: false,
+                    result: CallResult::Unknown,
+                    token_may_have_expired: false,
                     token_is_used: false,
-                    takes_place: false,
+                    is_placed_read: false,
                 });
             }
             What::Certified { client, .. } => {
                 certified.insert(client);
             }
             What::Signed(signed) => {
-                return Err(Unreadable {
+                return Err(UnsupportedCall {
                     sentence: format!(
                         "call {} gave a signed token, and whether one is good hangs on revisions and clocks that no client sees",
                         signed.call
@@ -122,25 +122,30 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
                 });
             }
             What::Return { call, outcome } => {
-                let Some(place) = places.get(call) else {
+                let Some(index) = indices.get(call) else {
                     continue; // Unreachable: validation ensures that every return has an invoke.
                 };
-                let call = &mut calls[*place];
+                let call = &mut calls[*index];
                 (call.ended, call.ended_us) = (event, at.at_us);
-                call.told = told(call, outcome)?;
+                call.result = classify_outcome(call, outcome)?;
             }
             _ => {}
         }
     }
-    note_tokens(&mut calls, &users);
-    note_deaths(&mut calls, history.header.tokens);
+    resolve_tokens(&mut calls, &users);
+    mark_expirable_tokens(&mut calls, history.header.tokens);
     Ok(calls)
 }
 
-/// Rejects a call whose response depends on more than the order of calls. `forgets` is whether automatic compaction is
+/// Rejects a call whose response depends on more than the order of calls. `auto_compacts` is whether automatic compaction is
 /// enabled.
-fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unreadable> {
-    let why = if op.is_about_leases() {
+fn ensure_supported(
+    number: u64,
+    client: &str,
+    op: &Op,
+    auto_compacts: bool,
+) -> Result<(), UnsupportedCall> {
+    let reason = if op.is_about_leases() {
         "is about leases, and what clients saw does not tell when those end"
     } else if let Op::Watch { .. } = op {
         "is answered from many states, one after the other"
@@ -148,25 +153,28 @@ fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unread
         "reports the state of one member, which the search does not follow"
     } else if op.has_options() {
         "has options that the search does not know"
-    } else if forgets && asks_for_the_past(op) {
+    } else if auto_compacts && depends_on_compaction(op) {
         "asks for the past, and what clients saw does not tell when the cluster forgets it"
     } else {
         return Ok(());
     };
-    Err(Unreadable {
-        sentence: format!("call {number} ({client} {}) {why}", words::describe_op(op)),
+    Err(UnsupportedCall {
+        sentence: format!(
+            "call {number} ({client} {}) {reason}",
+            words::describe_op(op)
+        ),
         call: number,
     })
 }
 
 /// Returns whether the response depends on which revisions have been compacted.
-fn asks_for_the_past(op: &Op) -> bool {
+fn depends_on_compaction(op: &Op) -> bool {
     match op {
         Op::Compact { .. } => true,
         Op::Get { revision, .. } => *revision > 0,
         Op::Txn {
             success, failure, ..
-        } => success.iter().chain(failure).any(asks_for_the_past),
+        } => success.iter().chain(failure).any(depends_on_compaction),
         _ => false,
     }
 }
@@ -174,24 +182,24 @@ fn asks_for_the_past(op: &Op) -> bool {
 /// Returns the calls as if only the responses of those in `set` had been received. Every other call gets an unknown
 /// outcome: it may have taken effect at any time after it was sent, or never.
 pub(super) fn with_answers_of<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     set: &BTreeSet<usize>,
     rules: TokenRules,
-) -> Vec<Call<'h>> {
-    let mut left: Vec<Call<'h>> = calls.to_vec();
-    for (id, call) in left.iter_mut().enumerate() {
+) -> Vec<ObservedCall<'h>> {
+    let mut copy: Vec<ObservedCall<'h>> = calls.to_vec();
+    for (id, call) in copy.iter_mut().enumerate() {
         if !set.contains(&id) {
             (call.ended, call.ended_us) = (NEVER, u64::MAX);
-            call.told = Told::Unknown;
+            call.result = CallResult::Unknown;
         }
     }
     // A rejected login whose response is dropped may have issued a token, which may have expired or evicted other
     // tokens.
-    note_deaths(&mut left, rules);
-    left
+    mark_expirable_tokens(&mut copy, rules);
+    copy
 }
 
-fn note_tokens<'h>(calls: &mut [Call<'h>], users: &BTreeMap<u64, &'h str>) {
+fn resolve_tokens<'h>(calls: &mut [ObservedCall<'h>], users: &BTreeMap<u64, &'h str>) {
     let mut used = BTreeSet::new();
     for call in calls.iter_mut() {
         let Some(login) = call.token else { continue };
@@ -203,15 +211,18 @@ fn note_tokens<'h>(calls: &mut [Call<'h>], users: &BTreeMap<u64, &'h str>) {
     }
 }
 
-fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadable> {
+fn classify_outcome<'h>(
+    call: &ObservedCall<'_>,
+    outcome: &'h Outcome,
+) -> Result<CallResult<'h>, UnsupportedCall> {
     Ok(match outcome {
-        Outcome::Ok(reply) => Told::Done(reply),
-        Outcome::Unknown { .. } => Told::Unknown,
-        Outcome::Refused { code, message } if tells_nothing(call.op, code, message) => {
-            Told::Nothing
+        Outcome::Ok(reply) => CallResult::Done(reply),
+        Outcome::Unknown { .. } => CallResult::Unknown,
+        Outcome::Refused { code, message } if is_inconclusive(call.op, code, message) => {
+            CallResult::NoEffect
         }
         Outcome::Refused { message, .. } => match Refusal::from_message(message) {
-            Some(refusal) => Told::Refused(refusal),
+            Some(refusal) => CallResult::Refused(refusal),
             None => {
                 let sentence = format!(
                     "call {} ({} {}) was refused with `{}`, which the model does not know",
@@ -221,7 +232,7 @@ fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadabl
                     message.escape_debug()
                 );
                 let call = call.number;
-                return Err(Unreadable { sentence, call });
+                return Err(UnsupportedCall { sentence, call });
             }
         },
     })
@@ -232,50 +243,50 @@ fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadabl
 /// A use refreshes a token only after its member reports the use, which clients cannot see. A token's age is therefore
 /// counted from its login, and all logins of the user count towards the per-user limit. This accepts some wrong
 /// rejections but never reports a correct one.
-fn note_deaths(calls: &mut [Call<'_>], rules: TokenRules) {
+fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
-    let mut born: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut issued_us: BTreeMap<u64, u64> = BTreeMap::new();
     let mut logins: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for call in calls.iter() {
         if let Op::Login { user, .. } = call.op
-            && matches!(call.told, Told::Done(_) | Told::Unknown)
+            && matches!(call.result, CallResult::Done(_) | CallResult::Unknown)
         {
-            born.insert(call.number, call.sent_us);
+            issued_us.insert(call.number, call.sent_us);
             logins.entry(user).or_default().push(call.sent);
         }
     }
     for call in calls.iter_mut() {
-        let Some(born) = call.token.and_then(|login| born.get(&login)) else {
+        let Some(issued_us) = call.token.and_then(|login| issued_us.get(&login)) else {
             continue;
         };
-        let is_old = call.ended_us.saturating_sub(*born) >= lifetime_us;
+        let is_old = call.ended_us.saturating_sub(*issued_us) >= lifetime_us;
         let sent = logins.get(call.user).map_or(&[][..], Vec::as_slice);
-        let crowd = sent.partition_point(|sent| *sent < call.ended) as u64;
-        call.may_have_died = is_old || crowd > rules.per_user_max;
+        let login_count = sent.partition_point(|sent| *sent < call.ended) as u64;
+        call.token_may_have_expired = is_old || login_count > rules.per_user_max;
     }
 }
 
-impl Call<'_> {
+impl ObservedCall<'_> {
     /// Returns whether the call is served from a member's possibly stale state and is left out of the order.
     pub(super) fn is_local(&self) -> bool {
-        self.op.is_local() && !self.takes_place
+        self.op.is_local() && !self.is_placed_read
     }
 
     /// Returns whether the call has a response that reveals something about the state.
     pub(super) fn is_answered(&self) -> bool {
-        matches!(self.told, Told::Done(_) | Told::Refused(_))
+        matches!(self.result, CallResult::Done(_) | CallResult::Refused(_))
     }
 
     /// Returns the event after which the call may be placed. A serializable read may show any state since the start of
     /// the run.
     pub(super) fn earliest(&self) -> usize {
-        if self.takes_place { 0 } else { self.sent }
+        if self.is_placed_read { 0 } else { self.sent }
     }
 
     /// Returns whether the same member answered `other` before this call was sent, and had therefore applied the state
     /// that `other` shows.
-    pub(super) fn comes_after(&self, other: &Call<'_>) -> bool {
+    pub(super) fn comes_after(&self, other: &ObservedCall<'_>) -> bool {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }
 

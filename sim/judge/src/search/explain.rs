@@ -1,12 +1,12 @@
 //! Explains why a history has no valid order: a small set of conflicting calls, how far they can be ordered, and why
-//! the next call is wrong. [`shrink`](super::shrink) selects the calls.
+//! the next call is wrong. [`minimise`](super::minimise) selects the calls.
 
-use super::calls::{Call, NEVER, Told};
-use super::order::{Found, Search};
-use super::problem::{Contradiction, Ground, Problem};
-use super::shrink::{self, Shrinking, Shrunk, Why};
-use super::solve::Proof;
-use super::state::{Scope, State, Step};
+use super::calls::{CallResult, NEVER, ObservedCall};
+use super::minimise::{self, MinimisedSet, Refutation, SetMinimiser};
+use super::order::{OrderResult, OrderSearch};
+use super::problem::{Contradiction, OrderConstraints, OrderProblem};
+use super::solve::NoOrderProof;
+use super::state::{SearchScope, SearchState, StepResult};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, TokenRules};
@@ -33,60 +33,63 @@ pub struct Explanation {
 const LISTED_MAX: usize = 40;
 
 /// Budget of the search for the longest valid prefix of an order of all calls.
-const LOOK: Budget = Budget {
+const PREFIX_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 100_000,
 };
 
 /// Fallback explanation for when no single call can be identified as wrong.
-const CONTRADICT: &str = "their times and answers contradict each other";
+const GENERIC_EXPLANATION: &str = "their times and answers contradict each other";
 
 /// Builds the explanation for a proof that no valid order exists.
 pub(super) fn explain<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     rules: TokenRules,
-    proof: &Proof<'h>,
+    proof: &NoOrderProof<'h>,
     budget: Budget,
 ) -> Explanation {
     let part = match proof {
-        Proof::Whole => shrink::part_without_order(calls, budget),
+        NoOrderProof::Whole => minimise::find_slice_without_order(calls, budget),
         _ => None,
     };
     let proof = part.as_ref().unwrap_or(proof);
-    let shrunk = Shrinking::new(calls, rules, proof, budget).run();
-    let (property, sentence, reason) = match &shrunk.why {
-        Why::Contradiction(contradiction) => of_contradiction(calls, contradiction),
-        Why::Search { deepest } => of_search(calls, &shrunk, deepest),
-        Why::Proved => ("LIN", CONTRADICT.to_owned(), Vec::new()),
+    let minimised = SetMinimiser::new(calls, rules, proof, budget).run();
+    let (property, sentence, reason) = match &minimised.refutation {
+        Refutation::Contradiction(contradiction) => diagnose_contradiction(calls, contradiction),
+        Refutation::Search { deepest } => diagnose_failed_search(calls, &minimised, deepest),
+        Refutation::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
     };
-    let mut lines = listed(calls, &shrunk);
+    let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
     Explanation {
         property,
         sentence: format!("no order of the calls explains what clients were told: {sentence}"),
-        calls: shrunk.set.iter().map(|id| calls[*id].number).collect(),
-        is_minimal: shrunk.is_minimal,
+        calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
+        is_minimal: minimised.is_minimal,
         lines,
     }
 }
 
 /// Lists the calls of the counterexample and the logins that issued their tokens.
-fn listed(calls: &[Call<'_>], shrunk: &Shrunk) -> Vec<String> {
-    let count = shrunk.set.len();
-    let mut lines = vec![match (count, shrunk.is_minimal) {
+fn list_counterexample(calls: &[ObservedCall<'_>], minimised: &MinimisedSet) -> Vec<String> {
+    let count = minimised.set.len();
+    let mut lines = vec![match (count, minimised.is_minimal) {
         (1, _) => "1 call has no place:".to_owned(),
         (_, true) => format!(
             "no order explains the answers of these {count} calls; without any one of them, there is one:"
         ),
         (_, false) => format!("{count} calls cannot be put in order:"),
     }];
-    let list = |ids: Vec<usize>| ids.into_iter().map(|id| format!("  {}", line(&calls[id])));
-    let few = shrunk.set.iter().copied().take(LISTED_MAX);
-    lines.extend(list(few.collect()));
+    let list = |ids: Vec<usize>| {
+        ids.into_iter()
+            .map(|id| format!("  {}", describe_call_with_result(&calls[id])))
+    };
+    let shown = minimised.set.iter().copied().take(LISTED_MAX);
+    lines.extend(list(shown.collect()));
     if count > LISTED_MAX {
         lines.push(format!("  and {} more", count - LISTED_MAX));
     }
-    let logins: Vec<usize> = shrunk.logins.iter().copied().take(LISTED_MAX).collect();
+    let logins: Vec<usize> = minimised.logins.iter().copied().take(LISTED_MAX).collect();
     if !logins.is_empty() {
         lines.push("they used the tokens of:".to_owned());
         lines.extend(list(logins));
@@ -95,50 +98,54 @@ fn listed(calls: &[Call<'_>], shrunk: &Shrunk) -> Vec<String> {
 }
 
 /// The violated property, a one-sentence summary and further lines of explanation.
-type Reason = (&'static str, String, Vec<String>);
+type Diagnosis = (&'static str, String, Vec<String>);
 
-fn of_contradiction(calls: &[Call<'_>], contradiction: &Contradiction) -> Reason {
+fn diagnose_contradiction(calls: &[ObservedCall<'_>], contradiction: &Contradiction) -> Diagnosis {
     let what = match contradiction {
         Contradiction::SameRevision { first, second } => format!(
             "{} and {} cannot both have made the same key-value revision",
-            call(&calls[*first]),
-            call(&calls[*second])
+            describe_call(&calls[*first]),
+            describe_call(&calls[*second])
         ),
         Contradiction::Backwards { first, second } => format!(
             "{} stands after {} by the revision that it was told, but had ended before that was sent",
-            call(&calls[*second]),
-            call(&calls[*first])
+            describe_call(&calls[*second]),
+            describe_call(&calls[*first])
         ),
-        Contradiction::Orphan {
+        Contradiction::UnwrittenPair {
             reader,
             key,
             revision,
         } => format!(
             "{} was told of {} with revision {revision}, which no call can have written",
-            call(&calls[*reader]),
+            describe_call(&calls[*reader]),
             key.escape_debug()
         ),
     };
     ("LIN", what, Vec::new())
 }
 
-fn of_search(calls: &[Call<'_>], shrunk: &Shrunk, deepest: &[usize]) -> Reason {
-    let shown: BTreeSet<usize> = shrunk.set.union(&shrunk.logins).copied().collect();
-    let mut lines = vec![how_far(calls, deepest, &shown)];
+fn diagnose_failed_search(
+    calls: &[ObservedCall<'_>],
+    minimised: &MinimisedSet,
+    deepest: &[usize],
+) -> Diagnosis {
+    let shown: BTreeSet<usize> = minimised.set.union(&minimised.logins).copied().collect();
+    let mut lines = vec![describe_prefix(calls, deepest, &shown)];
     // The counterexample alone says little about the state, so derive the expected result from an order of all calls.
-    let Some(beginning) = beginning(calls, &shown) else {
-        return ("LIN", CONTRADICT.to_owned(), lines);
+    let Some(prefix) = longest_prefix(calls, &shown) else {
+        return ("LIN", GENERIC_EXPLANATION.to_owned(), lines);
     };
-    let (next, state) = (&calls[beginning.next], beginning.state);
-    let (property, what) = blame(calls, &shown, next, &state);
-    let last = beginning.last.map_or(String::new(), |last| {
+    let (next, state) = (&calls[prefix.next], prefix.state);
+    let (property, what) = classify_violation(calls, &shown, next, &state);
+    let last = prefix.last.map_or(String::new(), |last| {
         format!(", as far as call {}", calls[last].number)
     });
     lines.push(format!(
         "the state after the longest order of all calls{last}:"
     ));
     lines.extend(
-        about(next, &state)
+        describe_relevant_state(next, &state)
             .into_iter()
             .map(|text| format!("  {text}")),
     );
@@ -147,31 +154,31 @@ fn of_search(calls: &[Call<'_>], shrunk: &Shrunk, deepest: &[usize]) -> Reason {
 }
 
 /// The longest valid prefix of an order of all calls.
-struct Beginning {
+struct OrderPrefix {
     last: Option<usize>,
     /// State after the prefix.
-    state: State,
+    state: SearchState,
     /// The call of the counterexample that should come next.
     next: usize,
 }
 
 /// Finds the longest valid prefix of an order of all calls. Returns `None` if the prefix contains all calls in `shown`,
 /// or if the responses contradict each other even without a search.
-fn beginning(calls: &[Call<'_>], shown: &BTreeSet<usize>) -> Option<Beginning> {
-    let ground = Ground::new(calls, |_| true).ok()?;
-    let whole = Problem::new(&ground, Scope::Whole);
-    let best = match Search::new(&whole, &[], LOOK).run() {
-        Found::Order(_) => return None,
-        Found::Nothing(best) | Found::OverBudget(best) => best,
+fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option<OrderPrefix> {
+    let constraints = OrderConstraints::new(calls, |_| true).ok()?;
+    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let best = match OrderSearch::new(&whole, &[], PREFIX_BUDGET).run() {
+        OrderResult::Order(_) => return None,
+        OrderResult::NoOrder(best) | OrderResult::OverBudget(best) => best,
     };
-    let mut state = State::default();
+    let mut state = SearchState::default();
     for id in &best {
-        let step = if whole.is_required(*id) && !matches!(calls[*id].told, Told::Unknown) {
-            state.step(&calls[*id], Scope::Whole)
+        let step = if whole.is_required(*id) && !matches!(calls[*id].result, CallResult::Unknown) {
+            state.step(&calls[*id], SearchScope::Whole)
         } else {
-            state.step_unknown(&calls[*id], Scope::Whole)
+            state.step_unknown(&calls[*id], SearchScope::Whole)
         };
-        if let Step::New(next) = step {
+        if let StepResult::Changed(next) = step {
             state = next;
         }
     }
@@ -179,10 +186,10 @@ fn beginning(calls: &[Call<'_>], shown: &BTreeSet<usize>) -> Option<Beginning> {
     let waiting = shown.iter().filter(|id| !placed.contains(id));
     let next = *waiting.min_by_key(|id| calls[**id].ended)?;
     let last = best.last().copied();
-    Some(Beginning { last, state, next })
+    Some(OrderPrefix { last, state, next })
 }
 
-fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
+fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
     if deepest.is_empty() {
         return "none of them can come first".to_owned();
     }
@@ -201,49 +208,55 @@ fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> Stri
 }
 
 /// Returns the property that `next` violates in `state`, and a description of the violation.
-fn blame(
-    calls: &[Call<'_>],
+fn classify_violation(
+    calls: &[ObservedCall<'_>],
     kept: &BTreeSet<usize>,
-    next: &Call<'_>,
-    state: &State,
+    next: &ObservedCall<'_>,
+    state: &SearchState,
 ) -> (&'static str, String) {
-    let told = told(next);
-    let right = state.verdict(next, Scope::Whole);
-    let name = call(next);
-    let should = match &right {
+    let response = describe_result(next);
+    let expected = state.expected_decision(next, SearchScope::Whole);
+    let name = describe_call(next);
+    let expected_text = match &expected {
         Ok(()) => "allowed".to_owned(),
         Err(refusal) => format!("refused (`{}`)", refusal.text()),
     };
-    let ended_before = |is_it: fn(&Op) -> bool| {
+    let ended_before = |predicate: fn(&Op) -> bool| {
         kept.iter().any(|id| {
             let call = &calls[*id];
-            call.ended < next.sent && matches!(call.told, Told::Done(_)) && is_it(call.op)
+            call.ended < next.sent
+                && matches!(call.result, CallResult::Done(_))
+                && predicate(call.op)
         })
     };
-    let property = match (next.op, next.told, right) {
+    let property = match (next.op, next.result, expected) {
         (Op::Login { .. }, ..) => "P5",
-        (_, Told::Done(_), Err(Refusal::InvalidToken)) => "P6",
-        (_, Told::Done(_), Err(Refusal::PermissionDenied | Refusal::UserEmpty))
-            if ended_before(takes) =>
+        (_, CallResult::Done(_), Err(Refusal::InvalidToken)) => "P6",
+        (_, CallResult::Done(_), Err(Refusal::PermissionDenied | Refusal::UserEmpty))
+            if ended_before(may_remove_access) =>
         {
             "P2"
         }
-        (_, Told::Refused(Refusal::PermissionDenied), Ok(())) if ended_before(gives) => "P3",
-        (_, Told::Refused(Refusal::InvalidToken), _) => "P7",
+        (_, CallResult::Refused(Refusal::PermissionDenied), Ok(()))
+            if ended_before(may_grant_access) =>
+        {
+            "P3"
+        }
+        (_, CallResult::Refused(Refusal::InvalidToken), _) => "P7",
         _ => "LIN",
     };
-    let what = match (next.told, right) {
-        (Told::Done(_), Ok(())) => {
+    let what = match (next.result, expected) {
+        (CallResult::Done(_), Ok(())) => {
             format!(
-                "{name} was answered with {told}, which is wrong at every place that the other calls leave for it"
+                "{name} was answered with {response}, which is wrong at every place that the other calls leave for it"
             )
         }
-        _ => format!("{name} was answered with {told}, but should have been {should}"),
+        _ => format!("{name} was answered with {response}, but should have been {expected_text}"),
     };
     (property, what)
 }
 
-fn takes(op: &Op) -> bool {
+fn may_remove_access(op: &Op) -> bool {
     matches!(
         op,
         Op::RevokeRole { .. }
@@ -255,7 +268,7 @@ fn takes(op: &Op) -> bool {
     )
 }
 
-fn gives(op: &Op) -> bool {
+fn may_grant_access(op: &Op) -> bool {
     matches!(
         op,
         Op::GrantRole { .. } | Op::GrantPermission { .. } | Op::AuthDisable {}
@@ -263,7 +276,7 @@ fn gives(op: &Op) -> bool {
 }
 
 /// Describes the parts of the state that are relevant to the call, one line each.
-fn about(next: &Call<'_>, state: &State) -> Vec<String> {
+fn describe_relevant_state(next: &ObservedCall<'_>, state: &SearchState) -> Vec<String> {
     let accounts = state.model.accounts();
     let flag = if accounts.is_enabled() { "on" } else { "off" };
     let auth = format!("auth is {flag} at auth revision {}", accounts.revision());
@@ -281,17 +294,17 @@ fn about(next: &Call<'_>, state: &State) -> Vec<String> {
         None => Some(format!("there is no user {name}")),
     };
     let roles = accounts.roles_of(name).into_iter();
-    let rights = roles.map(|role| role_gives(state, &role));
+    let permissions = roles.map(|role| describe_role(state, &role));
     let role = match next.op {
         Op::RoleGet { role }
         | Op::RoleDelete { role }
         | Op::GrantPermission { role, .. }
         | Op::RevokePermission { role, .. }
-            if !accounts.knows_role(role) =>
+            if !accounts.role_exists(role) =>
         {
             Some(format!("there is no role {role}"))
         }
-        Op::RoleGet { role } => Some(role_gives(state, role)),
+        Op::RoleGet { role } => Some(describe_role(state, role)),
         _ => None,
     };
     let key = match next.op {
@@ -300,18 +313,18 @@ fn about(next: &Call<'_>, state: &State) -> Vec<String> {
         }
         _ => None,
     };
-    let all = std::iter::once(auth).chain(user).chain(rights);
+    let all = std::iter::once(auth).chain(user).chain(permissions);
     all.chain(role).chain(key).collect()
 }
 
-fn role_gives(state: &State, role: &str) -> String {
+fn describe_role(state: &SearchState, role: &str) -> String {
     let grants = state.model.accounts().permissions_of(role);
     let grants: Vec<String> = grants.iter().map(words::grant).collect();
     format!("role {role} gives [{}]", grants.join(", "))
 }
 
 /// Describes a call, such as `call 41 (mallory put /app/x on n2 at 6.120 s)`.
-pub(super) fn call(call: &Call<'_>) -> String {
+pub(super) fn describe_call(call: &ObservedCall<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",
         call.number,
@@ -322,26 +335,30 @@ pub(super) fn call(call: &Call<'_>) -> String {
     )
 }
 
-fn line(of: &Call<'_>) -> String {
-    let with = match of.token {
+fn describe_call_with_result(observed: &ObservedCall<'_>) -> String {
+    let token = match observed.token {
         Some(login) => format!(", with the token of login {login}"),
         None => String::new(),
     };
-    let end = if of.ended == NEVER {
+    let end = if observed.ended == NEVER {
         "never ended".to_owned()
     } else {
-        format!("ended at {}", words::seconds(of.ended_us))
+        format!("ended at {}", words::seconds(observed.ended_us))
     };
-    format!("{}{with}: {end}, told {}", call(of), told(of))
+    format!(
+        "{}{token}: {end}, told {}",
+        describe_call(observed),
+        describe_result(observed)
+    )
 }
 
-fn told(call: &Call<'_>) -> String {
-    match call.told {
-        Told::Done(reply) => match words::reply(reply).as_str() {
+fn describe_result(call: &ObservedCall<'_>) -> String {
+    match call.result {
+        CallResult::Done(reply) => match words::reply(reply).as_str() {
             "nothing" => "`ok`".to_owned(),
             reply => format!("`ok` ({reply})"),
         },
-        Told::Refused(refusal) => format!("`{}`", refusal.text()),
-        Told::Unknown | Told::Nothing => "nothing".to_owned(),
+        CallResult::Refused(refusal) => format!("`{}`", refusal.text()),
+        CallResult::Unknown | CallResult::NoEffect => "nothing".to_owned(),
     }
 }

@@ -7,25 +7,25 @@
 //! - [`calls`] extracts the calls and their responses.
 //! - [`problem`] determines which calls must be placed and between which events, using [`facts`] about keys.
 //! - [`mod@slice`] selects the calls that concern one user or role, where contradictions show soonest.
-//! - [`forced`] uses those slices to find calls of unknown outcome that must have taken effect.
+//! - [`forced_calls`] uses those slices to find calls of unknown outcome that must have taken effect.
 //! - [`order`] runs one search, and [`mod@solve`] restarts it with the candidates in different orders.
 //! - [`state`] decides whether a response is correct in a given state.
-//! - [`local`] checks serializable reads, which may be stale.
-//! - [`shrink`] minimises a counterexample, and [`explain`] describes it.
-//! - [`opinion`] turns the result into a verdict.
+//! - [`local_reads`] checks serializable reads, which may be stale.
+//! - [`minimise`] minimises a counterexample, and [`explain`] describes it.
+//! - [`verdicts`] turns the result into a verdict.
 
 mod calls;
 mod explain;
 mod facts;
-mod forced;
-mod local;
-mod opinion;
+mod forced_calls;
+mod local_reads;
+mod minimise;
 mod order;
 mod problem;
-mod shrink;
 mod slice;
 mod solve;
 mod state;
+mod verdicts;
 
 #[cfg(test)]
 mod tests;
@@ -33,18 +33,20 @@ mod tests;
 pub mod workload;
 
 pub use explain::Explanation;
-pub(crate) use opinion::{is_bare, judge_alone, second};
+pub(crate) use verdicts::{check_client_only, cross_check, is_client_only};
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::settle;
 pub use crate::linearizability::Budget;
 
 use crate::record::History;
-use solve::{Solved, solve};
+use solve::{SolveResult, solve};
+
+pub use crate::deprecated::search_aliases::*;
 
 /// Result of searching a history for a valid order of its calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Settled {
+pub enum SearchOutcome {
     /// An order explains every response.
     Ordered,
     /// The order that was found explains every response except that of a serializable read. Another order might explain
@@ -75,30 +77,32 @@ pub enum Settled {
 }
 
 /// Searches for an order of the calls that explains all responses. The history must already have passed validation.
-pub fn find_order(history: &History, budget: Budget) -> Settled {
+pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,
-        Err(unreadable) => {
-            let (call, sentence) = (unreadable.call, unreadable.sentence);
-            return Settled::Unreadable { call, sentence };
+        Err(unsupported) => {
+            let (call, sentence) = (unsupported.call, unsupported.sentence);
+            return SearchOutcome::Unreadable { call, sentence };
         }
     };
     let order = match solve(&calls, |_| true, budget) {
-        Solved::Order(order) => order,
-        Solved::Nothing(proof) => {
+        SolveResult::Order(order) => order,
+        SolveResult::NoOrder(proof) => {
             let rules = history.header.tokens;
-            return Settled::Impossible(explain::explain(&calls, rules, &proof, budget));
+            return SearchOutcome::Impossible(explain::explain(&calls, rules, &proof, budget));
         }
-        Solved::OverBudget { ordered, required } => return Settled::Open { ordered, required },
+        SolveResult::OverBudget { ordered, required } => {
+            return SearchOutcome::Open { ordered, required };
+        }
     };
-    let Some(read) = local::unexplained(&mut calls, &order, budget) else {
-        return Settled::Ordered;
+    let Some(read) = local_reads::find_unexplained_read(&mut calls, &order, budget) else {
+        return SearchOutcome::Ordered;
     };
-    Settled::Misfit {
+    SearchOutcome::Misfit {
         call: calls[read].number,
         sentence: format!(
             "an order of the calls explains every other answer, but {} shows no state that it passes through in time",
-            explain::call(&calls[read])
+            explain::describe_call(&calls[read])
         ),
     }
 }

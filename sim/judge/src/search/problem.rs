@@ -4,16 +4,16 @@
 //! The key-value revision in a response orders its call relative to all other calls that report a revision. This
 //! narrows the calls' intervals, and often proves without a search that no order exists.
 
-use super::calls::{Call, NEVER, Told};
-use super::facts::{At, Facts, Orphan};
-use super::state::Scope;
+use super::calls::{CallResult, NEVER, ObservedCall};
+use super::facts::{KeyFacts, RevisionPosition, UnwrittenPair};
+use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Constraints on the order of the calls, derived before any search.
 #[derive(Debug)]
-pub(super) struct Ground<'c, 'h> {
-    pub(super) calls: &'c [Call<'h>],
+pub(super) struct OrderConstraints<'c, 'h> {
+    pub(super) calls: &'c [ObservedCall<'h>],
     /// Calls that must be placed, in the order in which they were sent.
     required: Vec<usize>,
     /// Calls that may be placed or left out, in the order in which they were sent.
@@ -23,19 +23,19 @@ pub(super) struct Ground<'c, 'h> {
     /// For each call, the event before which it must be placed.
     ended: Vec<usize>,
     /// For each required call, its position among the key-value revisions, if known.
-    at: Vec<Option<At>>,
-    facts: Facts<'h>,
+    positions: Vec<Option<RevisionPosition>>,
+    facts: KeyFacts<'h>,
     /// For each call, whether it must have taken effect although its outcome is unknown.
     certain: Vec<bool>,
     /// For each serializable read that is part of the search, the required calls that must precede it.
-    behind: BTreeMap<usize, Vec<usize>>,
+    predecessors: BTreeMap<usize, Vec<usize>>,
 }
 
 /// The calls that one search must order: the whole history or a slice of it.
 #[derive(Debug)]
-pub(super) struct Problem<'g, 'c, 'h> {
-    pub(super) ground: &'g Ground<'c, 'h>,
-    pub(super) scope: Scope<'g, 'h>,
+pub(super) struct OrderProblem<'g, 'c, 'h> {
+    pub(super) constraints: &'g OrderConstraints<'c, 'h>,
+    pub(super) scope: SearchScope<'g, 'h>,
     /// Calls that must be placed, sorted by their earliest possible position.
     pub(super) required: Vec<usize>,
     /// Calls that may be placed or left out, in the order in which they were sent.
@@ -46,7 +46,7 @@ pub(super) struct Problem<'g, 'c, 'h> {
 
 /// Conclusions about auth changes of unknown outcome.
 #[derive(Debug, Default)]
-pub(super) struct Forced {
+pub(super) struct ForcedCalls {
     /// Calls that must have taken effect, each with the event before which it did.
     pub(super) by: BTreeMap<usize, usize>,
     /// Calls that cannot have taken effect.
@@ -63,77 +63,82 @@ pub(super) enum Contradiction {
     /// The revisions put `first` before `second`, but `second` returned before `first` was sent.
     Backwards { first: usize, second: usize },
     /// A call returned a key-value pair that no call can have written.
-    Orphan {
+    UnwrittenPair {
         reader: usize,
         key: String,
         revision: i64,
     },
 }
 
-impl<'c, 'h> Ground<'c, 'h> {
+impl<'c, 'h> OrderConstraints<'c, 'h> {
     /// Derives the constraints. Answered calls for which `is_kept` holds are required. Other calls are optional if they
     /// may have had an effect.
     ///
     /// # Errors
     /// Returns a contradiction if the responses rule out every order.
     pub(super) fn new(
-        calls: &'c [Call<'h>],
+        calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
-    ) -> Result<Ground<'c, 'h>, Contradiction> {
-        let mut ground = Ground {
+    ) -> Result<OrderConstraints<'c, 'h>, Contradiction> {
+        let mut constraints = OrderConstraints {
             calls,
             required: Vec::new(),
             optional: Vec::new(),
-            sent: calls.iter().map(Call::earliest).collect(),
+            sent: calls.iter().map(ObservedCall::earliest).collect(),
             ended: calls.iter().map(|call| call.ended).collect(),
-            at: vec![None; calls.len()],
-            facts: Facts::default(),
+            positions: vec![None; calls.len()],
+            facts: KeyFacts::default(),
             certain: vec![false; calls.len()],
-            behind: BTreeMap::new(),
+            predecessors: BTreeMap::new(),
         };
         for (id, call) in calls.iter().enumerate() {
-            match call.told {
+            match call.result {
                 _ if call.is_local() => {}
-                Told::Done(reply) if is_kept(id) => {
-                    ground.at[id] = at(call.op, reply);
-                    ground.required.push(id);
+                CallResult::Done(reply) if is_kept(id) => {
+                    constraints.positions[id] = position_from_reply(call.op, reply);
+                    constraints.required.push(id);
                 }
-                Told::Refused(_) if is_kept(id) => ground.required.push(id),
-                Told::Done(_) | Told::Unknown if can_matter(call) => {
-                    ground.ended[id] = NEVER;
-                    ground.optional.push(id);
+                CallResult::Refused(_) if is_kept(id) => constraints.required.push(id),
+                CallResult::Done(_) | CallResult::Unknown if can_matter(call) => {
+                    constraints.ended[id] = NEVER;
+                    constraints.optional.push(id);
                 }
                 _ => {}
             }
         }
-        for id in &ground.required {
-            if calls[*id].takes_place {
-                let earlier = ground.required.iter().copied();
+        for id in &constraints.required {
+            if calls[*id].is_placed_read {
+                let earlier = constraints.required.iter().copied();
                 let earlier = earlier.filter(|other| calls[*id].comes_after(&calls[*other]));
-                ground.behind.insert(*id, earlier.collect());
+                constraints.predecessors.insert(*id, earlier.collect());
             }
         }
-        ground.facts = Facts::of(calls, &ground.required, &ground.optional, &ground.at);
-        ground.promote()?;
-        ground.narrow()?;
-        Ok(ground)
+        constraints.facts = KeyFacts::of(
+            calls,
+            &constraints.required,
+            &constraints.optional,
+            &constraints.positions,
+        );
+        constraints.require_observed_writes()?;
+        constraints.narrow()?;
+        Ok(constraints)
     }
 
     /// Makes an optional call required if a read returned a pair that only this call can have written.
-    fn promote(&mut self) -> Result<(), Contradiction> {
+    fn require_observed_writes(&mut self) -> Result<(), Contradiction> {
         let pinned = self.facts.pin(self.calls, &self.optional);
-        let pinned = pinned.map_err(|orphan| Contradiction::Orphan {
+        let pinned = pinned.map_err(|orphan| Contradiction::UnwrittenPair {
             reader: self.reader_of(&orphan),
             key: orphan.key,
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.at[*id] = Some(At {
+            self.positions[*id] = Some(RevisionPosition {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
         }
-        self.facts.adopt(self.calls, &pinned);
+        self.facts.record_pinned(self.calls, &pinned);
         for id in pinned.into_keys() {
             self.require(id);
         }
@@ -141,9 +146,9 @@ impl<'c, 'h> Ground<'c, 'h> {
     }
 
     /// Returns a required call whose response contains the pair.
-    fn reader_of(&self, orphan: &Orphan) -> usize {
-        let shows = |id: &&usize| match self.calls[**id].told {
-            Told::Done(reply) => reply
+    fn reader_of(&self, orphan: &UnwrittenPair) -> usize {
+        let shows = |id: &&usize| match self.calls[**id].result {
+            CallResult::Done(reply) => reply
                 .kvs
                 .iter()
                 .any(|pair| pair.key == orphan.key && pair.mod_revision == orphan.revision),
@@ -161,7 +166,7 @@ impl<'c, 'h> Ground<'c, 'h> {
     }
 
     /// Makes the forced calls required, with their deadlines, and drops the calls that cannot have taken effect.
-    pub(super) fn adopt(&mut self, forced: &Forced) {
+    pub(super) fn apply_forced(&mut self, forced: &ForcedCalls) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
             self.ended[*id] = *by;
@@ -177,7 +182,7 @@ impl<'c, 'h> Ground<'c, 'h> {
     /// Narrows the intervals of the required calls according to the order of their revisions.
     fn narrow(&mut self) -> Result<(), Contradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
-        for (id, at) in self.at.iter().enumerate() {
+        for (id, at) in self.positions.iter().enumerate() {
             if let Some(at) = at {
                 ranked.push((at.revision, at.writes, id));
             }
@@ -223,33 +228,50 @@ impl<'c, 'h> Ground<'c, 'h> {
     }
 }
 
-impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
+impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
     /// Builds the problem for the calls that `scope` covers.
-    pub(super) fn new(ground: &'g Ground<'c, 'h>, scope: Scope<'g, 'h>) -> Problem<'g, 'c, 'h> {
+    pub(super) fn new(
+        constraints: &'g OrderConstraints<'c, 'h>,
+        scope: SearchScope<'g, 'h>,
+    ) -> OrderProblem<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.concerns(&ground.calls[**id], ground.certain[**id]),
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => {
+                slice.includes(&constraints.calls[**id], constraints.certain[**id])
+            }
         };
-        let mut problem = Problem {
-            ground,
+        let mut problem = OrderProblem {
+            constraints,
             scope,
-            required: ground.required.iter().filter(is_within).copied().collect(),
-            optional: ground.optional.iter().filter(is_within).copied().collect(),
-            twin: vec![None; ground.calls.len()],
+            required: constraints
+                .required
+                .iter()
+                .filter(is_within)
+                .copied()
+                .collect(),
+            optional: constraints
+                .optional
+                .iter()
+                .filter(is_within)
+                .copied()
+                .collect(),
+            twin: vec![None; constraints.calls.len()],
         };
-        problem.required.sort_by_key(|id| (ground.sent[*id], *id));
+        problem
+            .required
+            .sort_by_key(|id| (constraints.sent[*id], *id));
         problem.find_twins();
         problem
     }
 
     /// Returns whether the call must have taken effect although its outcome is unknown.
     pub(super) fn is_certain(&self, id: usize) -> bool {
-        self.ground.certain[id]
+        self.constraints.certain[id]
     }
 
     /// Returns the problem for the unplaced calls that were sent before the event `until`. Required calls that end
     /// after `until` become optional.
-    pub(super) fn rest(&self, placed: &[bool], until: usize) -> Problem<'g, 'c, 'h> {
+    pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderProblem<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
             ids.filter(|id| self.sent(*id) < until).collect()
@@ -260,8 +282,8 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         let mut optional = waiting(&self.optional);
         optional.extend(late);
         optional.sort_by_key(|id| (self.sent(*id), *id));
-        Problem {
-            ground: self.ground,
+        OrderProblem {
+            constraints: self.constraints,
             scope: self.scope,
             required,
             optional,
@@ -275,33 +297,36 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
     }
 
     /// Returns the call with this index.
-    pub(super) fn call(&self, id: usize) -> &'g Call<'h> {
-        &self.ground.calls[id]
+    pub(super) fn call(&self, id: usize) -> &'g ObservedCall<'h> {
+        &self.constraints.calls[id]
     }
 
     /// Returns the event after which a call may be placed.
     pub(super) fn sent(&self, id: usize) -> usize {
-        self.ground.sent[id]
+        self.constraints.sent[id]
     }
 
     /// Returns the event before which a call must be placed.
     pub(super) fn ended(&self, id: usize) -> usize {
-        self.ground.ended[id]
+        self.constraints.ended[id]
     }
 
     /// Returns the calls that must precede a serializable read.
-    pub(super) fn behind(&self, id: usize) -> &'g [usize] {
-        self.ground.behind.get(&id).map_or(&[], Vec::as_slice)
+    pub(super) fn predecessors(&self, id: usize) -> &'g [usize] {
+        self.constraints
+            .predecessors
+            .get(&id)
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Returns a call's position among the key-value revisions, if known.
-    pub(super) fn at(&self, id: usize) -> Option<At> {
-        self.ground.at[id]
+    pub(super) fn position(&self, id: usize) -> Option<RevisionPosition> {
+        self.constraints.positions[id]
     }
 
     /// Returns the facts that the responses reveal about keys.
-    pub(super) fn facts(&self) -> &'g Facts<'h> {
-        &self.ground.facts
+    pub(super) fn facts(&self) -> &'g KeyFacts<'h> {
+        &self.constraints.facts
     }
 
     fn find_twins(&mut self) {
@@ -311,14 +336,14 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
             if matches!(call.op, Op::Login { .. }) {
                 continue; // Logins are never interchangeable, because each issues its own token.
             }
-            let likeness = (call.token, format!("{:?}", call.op));
-            self.twin[*id] = last.insert(likeness, *id);
+            let signature = (call.token, format!("{:?}", call.op));
+            self.twin[*id] = last.insert(signature, *id);
         }
     }
 }
 
 /// Returns whether a call of unknown outcome could affect any other call.
-fn can_matter(call: &Call<'_>) -> bool {
+fn can_matter(call: &ObservedCall<'_>) -> bool {
     match call.op {
         Op::Login { .. } => call.token_is_used,
         _ => !call.only_reads(),
@@ -326,14 +351,14 @@ fn can_matter(call: &Call<'_>) -> bool {
 }
 
 /// Derives a call's position among the key-value revisions from its response.
-fn at(op: &Op, reply: &Reply) -> Option<At> {
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionPosition> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(At { revision, writes })
+    Some(RevisionPosition { revision, writes })
 }
 
 /// Returns whether a key-value operation with this response changed any key.

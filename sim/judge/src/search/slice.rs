@@ -3,7 +3,7 @@
 //! A slice can be searched on its own, because the omitted calls could only add constraints. If a slice has no valid
 //! order, the whole history has none.
 
-use super::calls::{Call, Told};
+use super::calls::{CallResult, ObservedCall};
 use crate::model::{Refusal, Span};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Selects the calls that concern one user or one role. A user's slice covers every role that any call tried to grant
 /// to the user, and at most one key.
 #[derive(Clone, Debug)]
-pub(super) struct Slice<'h> {
+pub(super) struct AuthSlice<'h> {
     pub(super) user: &'h str,
     /// Key for which the user's permissions are tracked. Without a key, the slice checks only the user's tokens and
     /// admin calls.
@@ -22,27 +22,27 @@ pub(super) struct Slice<'h> {
 }
 
 /// Placeholder user of a role's slice. No real user can have this name.
-const NOBODY: &str = "\0";
+const NO_USER: &str = "\0";
 
-impl<'h> Slice<'h> {
+impl<'h> AuthSlice<'h> {
     /// Returns all slices of a history. Each role gets one. Each caller, including the anonymous one, gets one without
     /// a key and one for each key that it accesses.
-    pub(super) fn all(calls: &[Call<'h>]) -> Vec<Slice<'h>> {
-        let mut found: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
+    pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<AuthSlice<'h>> {
+        let mut keys_by_user: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
-            let keys = found
+            let keys = keys_by_user
                 .entry(call.user)
                 .or_insert_with(|| BTreeSet::from([None]));
             keys.extend(key_of(call.op).map(Some));
         }
-        let mut slices = Slice::of_roles(calls);
-        for (user, keys) in found {
+        let mut slices = AuthSlice::of_roles(calls);
+        for (user, keys) in keys_by_user {
             let given = calls.iter().filter_map(|call| match call.op {
                 Op::GrantRole { user: to, role } if to == user => Some(role.as_str()),
                 _ => None,
             });
             let roles: BTreeSet<&str> = given.collect();
-            slices.extend(keys.into_iter().map(|key| Slice {
+            slices.extend(keys.into_iter().map(|key| AuthSlice {
                 user,
                 key,
                 roles: roles.clone(),
@@ -52,14 +52,14 @@ impl<'h> Slice<'h> {
         slices
     }
 
-    fn of_roles(calls: &[Call<'h>]) -> Vec<Slice<'h>> {
+    fn of_roles(calls: &[ObservedCall<'h>]) -> Vec<AuthSlice<'h>> {
         let named = calls.iter().filter_map(|call| match call.op {
             Op::RoleAdd { role } => Some(role.as_str()),
             _ => None,
         });
         let named: BTreeSet<&str> = named.collect();
-        let slices = named.into_iter().map(|role| Slice {
-            user: NOBODY,
+        let slices = named.into_iter().map(|role| AuthSlice {
+            user: NO_USER,
             key: None,
             roles: BTreeSet::from([role]),
             is_role: true,
@@ -73,7 +73,7 @@ impl<'h> Slice<'h> {
     }
 
     /// Returns whether the operation can change the state that the slice tracks.
-    pub(super) fn changes_with(&self, op: &Op) -> bool {
+    pub(super) fn is_affected_by(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} | Op::AuthDisable {} => true,
             Op::UserAdd { user, .. }
@@ -84,19 +84,20 @@ impl<'h> Slice<'h> {
             }
             Op::RoleAdd { role } | Op::RoleDelete { role } => self.roles.contains(role.as_str()),
             Op::GrantPermission { role, grant } => {
-                self.roles.contains(role.as_str()) && self.is_reached(&grant.key, &grant.range_end)
+                self.roles.contains(role.as_str())
+                    && self.covers_range(&grant.key, &grant.range_end)
             }
             Op::RevokePermission {
                 role,
                 key,
                 range_end,
-            } => self.roles.contains(role.as_str()) && self.is_reached(key, range_end),
+            } => self.roles.contains(role.as_str()) && self.covers_range(key, range_end),
             _ => false,
         }
     }
 
     /// Returns whether a permission for this range is relevant to the slice.
-    fn is_reached(&self, key: &str, range_end: &str) -> bool {
+    fn covers_range(&self, key: &str, range_end: &str) -> bool {
         self.is_role
             || self
                 .key
@@ -104,7 +105,7 @@ impl<'h> Slice<'h> {
     }
 
     /// Returns whether the slice tracks all permissions that the operation needs.
-    pub(super) fn knows_rights(&self, op: &Op) -> bool {
+    pub(super) fn tracks_permissions(&self, op: &Op) -> bool {
         !op.is_data() || (self.key.is_some() && key_of(op) == self.key)
     }
 
@@ -114,39 +115,39 @@ impl<'h> Slice<'h> {
     }
 
     /// Returns whether the slice tracks all state on which the operation's preconditions depend.
-    pub(super) fn knows_conditions(&self, op: &Op) -> bool {
+    pub(super) fn tracks_preconditions(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} => false, // Its preconditions concern the root user.
             Op::AuthStatus {} | Op::UserList {} | Op::RoleList {} => true,
             Op::UserGet { user } => user == self.user,
             // The response also lists permissions for other keys, which only a role's slice tracks.
             Op::RoleGet { role } => self.is_role && self.roles.contains(role.as_str()),
-            op => self.changes_with(op),
+            op => self.is_affected_by(op),
         }
     }
 
     /// Returns whether the slice tracks the call's caller.
-    pub(super) fn knows_caller(&self, call: &Call<'_>) -> bool {
+    pub(super) fn tracks_caller(&self, call: &ObservedCall<'_>) -> bool {
         !self.is_role && (call.token.is_none() || call.user == self.user)
     }
 
     /// Returns whether the call belongs to the slice. `happened` means that the call is known to have taken effect
     /// although its outcome is unknown.
-    pub(super) fn concerns(&self, call: &Call<'_>, happened: bool) -> bool {
-        match call.told {
-            Told::Nothing => false,
-            Told::Unknown if happened && call.op.is_data() => {
-                self.knows_caller(call) && self.knows_rights(call.op)
+    pub(super) fn includes(&self, call: &ObservedCall<'_>, happened: bool) -> bool {
+        match call.result {
+            CallResult::NoEffect => false,
+            CallResult::Unknown if happened && call.op.is_data() => {
+                self.tracks_caller(call) && self.tracks_permissions(call.op)
             }
             // A login of unknown outcome is included because another call may present its token.
-            Told::Unknown => self.changes_with(call.op) || self.is_login(call.op),
-            Told::Refused(Refusal::FutureRevision | Refusal::Compacted) => false,
-            Told::Done(_) | Told::Refused(_) => match call.op {
+            CallResult::Unknown => self.is_affected_by(call.op) || self.is_login(call.op),
+            CallResult::Refused(Refusal::FutureRevision | Refusal::Compacted) => false,
+            CallResult::Done(_) | CallResult::Refused(_) => match call.op {
                 Op::Login { user, .. } => user == self.user,
-                op if self.changes_with(op) || self.knows_conditions(op) => true,
+                op if self.is_affected_by(op) || self.tracks_preconditions(op) => true,
                 op => {
-                    self.knows_caller(call)
-                        && (self.key.is_none() || self.knows_rights(op) && op.is_data())
+                    self.tracks_caller(call)
+                        && (self.key.is_none() || self.tracks_permissions(op) && op.is_data())
                 }
             },
         }

@@ -1,122 +1,125 @@
 //! Search strategy: a short search of the whole history, then a search of each slice, then repeated searches of the
 //! whole.
 
-use super::calls::Call;
-use super::order::{Found, Search};
-use super::problem::{Contradiction, Forced, Ground, Problem};
-use super::slice::Slice;
-use super::state::Scope;
+use super::calls::ObservedCall;
+use super::order::{OrderResult, OrderSearch};
+use super::problem::{Contradiction, ForcedCalls, OrderConstraints, OrderProblem};
+use super::slice::AuthSlice;
+use super::state::SearchScope;
 use crate::linearizability::Budget;
 
 /// Step limit of the first full search.
-const FIRST: u64 = 2_000_000;
+const FIRST_ATTEMPT_STEPS: u64 = 2_000_000;
 /// Step limit of the shortest restart.
-const AGAIN: u64 = 500_000;
+const RESTART_STEPS: u64 = 500_000;
 
 /// Budget of the initial short search of the whole history.
-const GLANCE: Budget = Budget {
+const QUICK_BUDGET: Budget = Budget {
     steps: 20_000,
     states: 10_000,
 };
 
 /// Budget of the initial search of each slice. A slice without an order usually fails quickly.
-const PART: Budget = Budget {
+const SLICE_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 100_000,
 };
 
 /// Result of the solver: an order, a proof that there is none, or an exhausted budget.
 #[derive(Debug)]
-pub(super) enum Solved<'h> {
+pub(super) enum SolveResult<'h> {
     Order(Vec<usize>),
-    Nothing(Proof<'h>),
+    NoOrder(NoOrderProof<'h>),
     OverBudget { ordered: usize, required: usize },
 }
 
 /// Proof that a history has no valid order.
 #[derive(Clone, Debug)]
-pub(super) enum Proof<'h> {
+pub(super) enum NoOrderProof<'h> {
     /// One or two responses are contradictory even without a search.
     Contradiction(Contradiction),
     /// This slice has no valid order.
-    Part(Slice<'h>),
+    Slice(AuthSlice<'h>),
     /// An exhaustive search of the whole history found no order.
     Whole,
 }
 
 /// Searches for an order of the calls. The outcome of a call for which `is_kept` is false is treated as unknown.
 pub(super) fn solve<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     is_kept: impl Fn(usize) -> bool,
     budget: Budget,
-) -> Solved<'h> {
-    let ground = match Ground::new(calls, is_kept) {
-        Ok(ground) => ground,
-        Err(contradiction) => return Solved::Nothing(Proof::Contradiction(contradiction)),
+) -> SolveResult<'h> {
+    let constraints = match OrderConstraints::new(calls, is_kept) {
+        Ok(constraints) => constraints,
+        Err(contradiction) => {
+            return SolveResult::NoOrder(NoOrderProof::Contradiction(contradiction));
+        }
     };
     // The short search decides most histories.
-    let whole = Problem::new(&ground, Scope::Whole);
-    match Search::new(&whole, &[], GLANCE).run() {
-        Found::Order(order) => Solved::Order(order),
-        Found::Nothing(_) => Solved::Nothing(Proof::Whole),
-        Found::OverBudget(_) => solve_by_parts(calls, ground, budget),
+    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    match OrderSearch::new(&whole, &[], QUICK_BUDGET).run() {
+        OrderResult::Order(order) => SolveResult::Order(order),
+        OrderResult::NoOrder(_) => SolveResult::NoOrder(NoOrderProof::Whole),
+        OrderResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
     }
 }
 
 /// Searches for an order, using slices to find contradictions, infer required calls and prune the search.
-pub(super) fn solve_by_parts<'h>(
-    calls: &[Call<'h>],
-    mut ground: Ground<'_, 'h>,
+pub(super) fn solve_with_slices<'h>(
+    calls: &[ObservedCall<'h>],
+    mut constraints: OrderConstraints<'_, 'h>,
     budget: Budget,
-) -> Solved<'h> {
-    let slices = Slice::all(calls);
+) -> SolveResult<'h> {
+    let slices = AuthSlice::all(calls);
     for slice in &slices {
-        let part = Problem::new(&ground, Scope::Part(slice));
-        if let Found::Nothing(_) = Search::new(&part, &[], PART).run() {
-            return Solved::Nothing(Proof::Part(slice.clone()));
+        let part = OrderProblem::new(&constraints, SearchScope::Slice(slice));
+        if let OrderResult::NoOrder(_) = OrderSearch::new(&part, &[], SLICE_BUDGET).run() {
+            return SolveResult::NoOrder(NoOrderProof::Slice(slice.clone()));
         }
     }
-    let forced = Forced::find(&ground, &slices);
-    ground.adopt(&forced);
-    let parts: Vec<Problem<'_, '_, '_>> = slices
+    let forced = ForcedCalls::find(&constraints, &slices);
+    constraints.apply_forced(&forced);
+    let parts: Vec<OrderProblem<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| Problem::new(&ground, Scope::Part(slice)))
+        .map(|slice| OrderProblem::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = Problem::new(&ground, Scope::Whole);
-    search_varied(&whole, &parts, budget)
+    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    search_with_restarts(&whole, &parts, budget)
 }
 
 /// Searches with restarts, each of which tries the candidates in a different order.
 ///
 /// One bad early choice can cost a single search more than many restarts cost together. The result of any restart that
 /// finishes is conclusive.
-fn search_varied<'h>(
-    whole: &Problem<'_, '_, 'h>,
-    parts: &[Problem<'_, '_, 'h>],
+fn search_with_restarts<'h>(
+    whole: &OrderProblem<'_, '_, 'h>,
+    parts: &[OrderProblem<'_, '_, 'h>],
     budget: Budget,
-) -> Solved<'h> {
-    let (mut left, mut ordered) = (budget.steps, 0);
+) -> SolveResult<'h> {
+    let (mut steps_left, mut ordered) = (budget.steps, 0);
     for attempt in 0_u64.. {
         let steps = match attempt {
-            0 => FIRST,
+            0 => FIRST_ATTEMPT_STEPS,
             // Most restarts are short, and those of twice the length are half as frequent (a reordered Luby sequence).
-            _ => AGAIN << attempt.trailing_zeros(),
+            _ => RESTART_STEPS << attempt.trailing_zeros(),
         };
-        let steps = steps.min(left);
-        let mut search = Search::new(whole, parts, Budget { steps, ..budget }).varied(attempt);
+        let steps = steps.min(steps_left);
+        let mut search =
+            OrderSearch::new(whole, parts, Budget { steps, ..budget }).randomised(attempt);
         match search.run() {
-            Found::Order(order) => return Solved::Order(order),
-            Found::Nothing(_) => return Solved::Nothing(Proof::Whole),
-            Found::OverBudget(best) => {
+            OrderResult::Order(order) => return SolveResult::Order(order),
+            OrderResult::NoOrder(_) => return SolveResult::NoOrder(NoOrderProof::Whole),
+            OrderResult::OverBudget(best) => {
                 let required = best.iter().filter(|id| whole.is_required(**id)).count();
                 ordered = ordered.max(required);
             }
         }
-        left = left.saturating_sub(search.steps().max(1));
-        if left == 0 {
+        steps_left = steps_left.saturating_sub(search.steps().max(1));
+        if steps_left == 0 {
             break;
         }
     }
     let required = whole.required.len();
-    Solved::OverBudget { ordered, required }
+    SolveResult::OverBudget { ordered, required }
 }

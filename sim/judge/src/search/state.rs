@@ -1,35 +1,35 @@
 //! The state of a search and its transitions. It consists of the model and the issued tokens, each bound to its user's
 //! epoch at the position of its login.
 
-use super::calls::{Call, Told};
-use super::slice::Slice;
-use crate::model::{Blend, Model, Refusal};
+use super::calls::{CallResult, ObservedCall};
+use super::slice::AuthSlice;
+use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
-use crate::sameness::is_same;
+use crate::reply_comparison::replies_match;
 use imbl::OrdMap;
 use std::sync::Arc;
 
 /// Extent of a search: the whole history or one slice.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Scope<'s, 'h> {
+pub(super) enum SearchScope<'s, 'h> {
     /// Every response is checked in full, including its revisions.
     Whole,
     /// Only the decisions that concern the slice are checked.
-    Part(&'s Slice<'h>),
+    Slice(&'s AuthSlice<'h>),
 }
 
-impl Scope<'_, '_> {
-    fn knows_rights(self, op: &Op) -> bool {
+impl SearchScope<'_, '_> {
+    fn tracks_permissions(self, op: &Op) -> bool {
         match self {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.knows_rights(op),
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => slice.tracks_permissions(op),
         }
     }
 }
 
 /// The user, epoch and auth revision of a token at the position of its login.
 #[derive(Clone, Debug)]
-struct Bound {
+struct TokenBinding {
     user: Arc<str>,
     epoch: u64,
     auth_revision: u64,
@@ -37,9 +37,9 @@ struct Bound {
 
 /// State of the cluster after a prefix of an order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct State {
-    pub(super) model: Model,
-    tokens: OrdMap<u64, Bound>,
+pub(super) struct SearchState {
+    pub(super) model: ReferenceModel,
+    tokens: OrdMap<u64, TokenBinding>,
 }
 
 /// Result of placing a call next in the order.
@@ -48,24 +48,24 @@ pub(super) struct State {
     clippy::large_enum_variant,
     reason = "it lives for a moment, and a box would cost an allocation for each of millions of steps"
 )]
-pub(super) enum Step {
+pub(super) enum StepResult {
     /// The call cannot have produced its response in this state.
-    Wrong,
+    Invalid,
     /// The call is valid and leaves the state unchanged.
-    Same,
+    Unchanged,
     /// The call is valid and leads to this state.
-    New(State),
+    Changed(SearchState),
 }
 
-impl State {
+impl SearchState {
     /// Returns a hash of the state. States with the same hash accept the same sequences of calls within the scope.
-    pub(super) fn fingerprint(&self, scope: Scope<'_, '_>) -> u128 {
+    pub(super) fn fingerprint(&self, scope: SearchScope<'_, '_>) -> u128 {
         match scope {
-            Scope::Whole => {
+            SearchScope::Whole => {
                 let accounts = self.model.accounts().fingerprint();
                 accounts ^ self.model.keys().fingerprint() ^ self.fingerprint_of_tokens()
             }
-            Scope::Part(slice) => self.fingerprint_of(slice),
+            SearchScope::Slice(slice) => self.fingerprint_of_slice(slice),
         }
     }
 
@@ -73,75 +73,84 @@ impl State {
     /// not matter, because an epoch never recurs.
     fn fingerprint_of_tokens(&self) -> u128 {
         let accounts = self.model.accounts();
-        let mut blend = Blend::of("tokens");
-        for (login, bound) in &self.tokens {
-            let is_alive = accounts.epoch(&bound.user) == Some(bound.epoch);
-            let was_off_since = accounts.epoch_floor() > bound.auth_revision;
-            blend.number(*login);
-            blend.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
+        let mut hasher = FingerprintHasher::of("tokens");
+        for (login, binding) in &self.tokens {
+            let is_alive = accounts.epoch(&binding.user) == Some(binding.epoch);
+            let was_off_since = accounts.epoch_floor() > binding.auth_revision;
+            hasher.number(*login);
+            hasher.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
         }
-        blend.finish()
+        hasher.finish()
     }
 
     /// Hashes the state that a slice tracks. A slice depends on which tokens are valid but not on the auth revision
     /// itself, so states that differ only in the number of changes hash alike.
-    fn fingerprint_of(&self, slice: &Slice<'_>) -> u128 {
+    fn fingerprint_of_slice(&self, slice: &AuthSlice<'_>) -> u128 {
         let accounts = self.model.accounts();
-        let mut blend = Blend::of("part");
-        blend.number(u64::from(accounts.is_enabled()));
+        let mut hasher = FingerprintHasher::of("part");
+        hasher.number(u64::from(accounts.is_enabled()));
         if let Some(user) = accounts.user(slice.user) {
-            blend.text(&user.password);
+            hasher.text(&user.password);
             for role in accounts.roles_of(slice.user) {
-                blend.text(&role);
+                hasher.text(&role);
             }
         }
         for role in slice.roles() {
-            blend.text(role);
-            let known = accounts.knows_role(role);
-            blend.number(u64::from(known));
+            hasher.text(role);
+            let known = accounts.role_exists(role);
+            hasher.number(u64::from(known));
             let mut grants = accounts.permissions_of(role);
             grants.sort();
             for grant in grants {
-                blend.number(grant.kind as u64);
-                blend.text(&grant.key);
-                blend.text(&grant.range_end);
+                hasher.number(grant.kind as u64);
+                hasher.text(&grant.key);
+                hasher.text(&grant.range_end);
             }
         }
         let epoch = accounts.epoch(slice.user);
-        for (login, bound) in &self.tokens {
-            if *bound.user == *slice.user {
-                let is_alive = epoch == Some(bound.epoch);
-                let was_off_since = accounts.epoch_floor() > bound.auth_revision;
-                blend.number(*login);
-                blend.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
+        for (login, binding) in &self.tokens {
+            if *binding.user == *slice.user {
+                let is_alive = epoch == Some(binding.epoch);
+                let was_off_since = accounts.epoch_floor() > binding.auth_revision;
+                hasher.number(*login);
+                hasher.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
             }
         }
-        blend.finish()
+        hasher.finish()
     }
 
     /// Places an optional call next, ignoring any response that it has.
-    pub(super) fn step_unknown(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
-        self.carry_out(call, None, scope)
+    pub(super) fn step_unknown(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> StepResult {
+        self.execute(call, None, scope)
     }
 
     /// Places a call next, and checks its response against this state.
-    pub(super) fn step(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
-        match call.told {
-            Told::Nothing => Step::Same,
-            Told::Refused(refusal) => {
-                if self.explains(call, refusal, scope) {
-                    Step::Same
+    pub(super) fn step(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> StepResult {
+        match call.result {
+            CallResult::NoEffect => StepResult::Unchanged,
+            CallResult::Refused(refusal) => {
+                if self.is_refusal_correct(call, refusal, scope) {
+                    StepResult::Unchanged
                 } else {
-                    Step::Wrong
+                    StepResult::Invalid
                 }
             }
-            Told::Done(reply) => self.carry_out(call, Some(reply), scope),
-            Told::Unknown => self.carry_out(call, None, scope),
+            CallResult::Done(reply) => self.execute(call, Some(reply), scope),
+            CallResult::Unknown => self.execute(call, None, scope),
         }
     }
 
     /// Returns whether `refusal` is a correct response to the call in this state.
-    fn explains(&self, call: &Call<'_>, refusal: Refusal, scope: Scope<'_, '_>) -> bool {
+    fn is_refusal_correct(
+        &self,
+        call: &ObservedCall<'_>,
+        refusal: Refusal,
+        scope: SearchScope<'_, '_>,
+    ) -> bool {
         let accounts = self.model.accounts();
         if let Op::Login { user, password } = call.op {
             return match refusal {
@@ -150,20 +159,20 @@ impl State {
                 _ => false,
             };
         }
-        let bound = call.token.and_then(|login| self.tokens.get(&login));
-        let knows_caller = match scope {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.knows_caller(call),
+        let binding = call.token.and_then(|login| self.tokens.get(&login));
+        let tracks_caller = match scope {
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => slice.tracks_caller(call),
         };
         match refusal {
             Refusal::InvalidToken | Refusal::UserEmpty | Refusal::PermissionDenied
-                if !knows_caller =>
+                if !tracks_caller =>
             {
                 true
             }
             // An invalid token never becomes valid, and a token that was never issued is invalid.
             Refusal::InvalidToken => {
-                call.token.is_some() && (call.may_have_died || !self.is_alive(call))
+                call.token.is_some() && (call.token_may_have_expired || !self.has_valid_token(call))
             }
             // The cluster tracks the validity of simple tokens itself, so an old auth revision is never a correct
             // reason.
@@ -172,43 +181,51 @@ impl State {
             // state.
             Refusal::UserEmpty if call.token.is_some() => {
                 let was_off_since =
-                    bound.is_none_or(|bound| accounts.epoch_floor() > bound.auth_revision);
+                    binding.is_none_or(|binding| accounts.epoch_floor() > binding.auth_revision);
                 accounts.is_enabled() && was_off_since
             }
-            Refusal::UserEmpty | Refusal::PermissionDenied => match self.admit(call, scope) {
+            Refusal::UserEmpty | Refusal::PermissionDenied => match self.authorise(call, scope) {
                 // If the scope does not track the permissions, they may have been missing.
                 Ok(()) => {
                     refusal == Refusal::PermissionDenied
-                        && !scope.knows_rights(call.op)
+                        && !scope.tracks_permissions(call.op)
                         && accounts.is_enabled()
                 }
-                Err(found) => found == refusal,
+                Err(expected) => expected == refusal,
             },
             // The call failed one of its own preconditions, which implies that the caller was authorised.
             refusal => {
-                let may_ask = !knows_caller || self.admit(call, scope).is_ok();
-                may_ask
+                let is_authorised = !tracks_caller || self.authorise(call, scope).is_ok();
+                is_authorised
                     && self
-                        .conditions(call, scope)
-                        .is_none_or(|found| found == Err(refusal))
+                        .check_preconditions(call, scope)
+                        .is_none_or(|expected| expected == Err(refusal))
             }
         }
     }
 
     /// Checks the call's own preconditions, assuming that the caller is authorised. Returns `None` if the scope does
     /// not track them.
-    fn conditions(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Option<Result<(), Refusal>> {
+    fn check_preconditions(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Option<Result<(), Refusal>> {
         match scope {
-            Scope::Whole => Some(self.model.check(call.op)),
-            Scope::Part(slice) if slice.knows_conditions(call.op) => {
+            SearchScope::Whole => Some(self.model.check(call.op)),
+            SearchScope::Slice(slice) if slice.tracks_preconditions(call.op) => {
                 Some(self.model.accounts().check(call.op))
             }
-            Scope::Part(_) => None,
+            SearchScope::Slice(_) => None,
         }
     }
 
     /// Returns the correct decision for the call in this state, as far as the scope can tell.
-    pub(super) fn verdict(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
+    pub(super) fn expected_decision(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
             return if !self.model.accounts().is_enabled() {
                 Err(Refusal::NotEnabled)
@@ -219,26 +236,30 @@ impl State {
             };
         }
         match scope {
-            Scope::Part(slice) if !slice.knows_caller(call) => {}
-            _ => self.admit(call, scope)?,
+            SearchScope::Slice(slice) if !slice.tracks_caller(call) => {}
+            _ => self.authorise(call, scope)?,
         }
-        self.conditions(call, scope).unwrap_or(Ok(()))
+        self.check_preconditions(call, scope).unwrap_or(Ok(()))
     }
 
     /// Returns whether the call is authorised and its preconditions hold, as far as the scope can tell.
-    fn accepts(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> bool {
-        let may_ask = match scope {
-            Scope::Part(slice) if !slice.knows_caller(call) => true,
-            _ => self.admit(call, scope).is_ok(),
+    fn accepts(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> bool {
+        let is_authorised = match scope {
+            SearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
+            _ => self.authorise(call, scope).is_ok(),
         };
-        may_ask
+        is_authorised
             && self
-                .conditions(call, scope)
-                .is_none_or(|found| found.is_ok())
+                .check_preconditions(call, scope)
+                .is_none_or(|result| result.is_ok())
     }
 
     /// Checks the caller's token and permissions, as far as the scope can tell.
-    fn admit(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
+    fn authorise(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
         if !accounts.is_enabled() || matches!(call.op, Op::AuthStatus {}) {
             return Ok(());
@@ -246,10 +267,10 @@ impl State {
         if call.token.is_none() {
             return Err(Refusal::UserEmpty);
         }
-        if !self.is_alive(call) {
+        if !self.has_valid_token(call) {
             return Err(Refusal::InvalidToken);
         }
-        if !scope.knows_rights(call.op) || accounts.may(call.user, call.op) {
+        if !scope.tracks_permissions(call.op) || accounts.may(call.user, call.op) {
             Ok(())
         } else {
             Err(Refusal::PermissionDenied)
@@ -257,98 +278,114 @@ impl State {
     }
 
     /// Returns whether the call's token was issued in its user's current epoch.
-    fn is_alive(&self, call: &Call<'_>) -> bool {
-        let bound = call.token.and_then(|login| self.tokens.get(&login));
-        bound.is_some_and(|bound| self.model.accounts().epoch(call.user) == Some(bound.epoch))
+    fn has_valid_token(&self, call: &ObservedCall<'_>) -> bool {
+        let binding = call.token.and_then(|login| self.tokens.get(&login));
+        binding.is_some_and(|binding| self.model.accounts().epoch(call.user) == Some(binding.epoch))
     }
 
-    fn carry_out(&self, call: &Call<'_>, told: Option<&Reply>, scope: Scope<'_, '_>) -> Step {
+    fn execute(
+        &self,
+        call: &ObservedCall<'_>,
+        response: Option<&Reply>,
+        scope: SearchScope<'_, '_>,
+    ) -> StepResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
         // This check is cheap, and rejects nearly all candidates in a long history.
         let revision = self.model.kv_revision();
-        if let (Scope::Whole, Some(told)) = (scope, told)
-            && (told.revision != 0 || call.op.is_data())
-            && told.revision != revision
-            && told.revision != revision.saturating_add(1)
+        if let (SearchScope::Whole, Some(response)) = (scope, response)
+            && (response.revision != 0 || call.op.is_data())
+            && response.revision != revision
+            && response.revision != revision.saturating_add(1)
         {
-            return Step::Wrong;
+            return StepResult::Invalid;
         }
         if !self.accepts(call, scope) {
-            return Step::Wrong;
+            return StepResult::Invalid;
         }
-        if let Scope::Part(slice) = scope {
-            return self.carry_out_part(call, told, slice);
+        if let SearchScope::Slice(slice) = scope {
+            return self.execute_in_slice(call, response, slice);
         }
         let mut after = self.model.clone();
         let reply = after.perform(0, call.op);
-        if told.is_some_and(|told| !is_same(call.op, told, &reply)) {
-            return Step::Wrong;
+        if response.is_some_and(|response| !replies_match(call.op, response, &reply)) {
+            return StepResult::Invalid;
         }
-        self.moved_to(after)
+        self.transition_to(after)
     }
 
-    fn carry_out_part(&self, call: &Call<'_>, told: Option<&Reply>, slice: &Slice<'_>) -> Step {
-        if slice.changes_with(call.op) {
+    fn execute_in_slice(
+        &self,
+        call: &ObservedCall<'_>,
+        response: Option<&Reply>,
+        slice: &AuthSlice<'_>,
+    ) -> StepResult {
+        if slice.is_affected_by(call.op) {
             let mut after = self.model.clone();
             after.perform(0, call.op);
-            return self.moved_to(after);
+            return self.transition_to(after);
         }
-        let Some(told) = told else { return Step::Same };
-        let is_right = match call.op {
-            Op::AuthStatus {} => told
+        let Some(response) = response else {
+            return StepResult::Unchanged;
+        };
+        let is_correct = match call.op {
+            Op::AuthStatus {} => response
                 .auth
                 .is_none_or(|auth| auth.enabled == self.model.accounts().is_enabled()),
             Op::UserList {} => {
-                let is_listed = told.names.iter().any(|name| name == slice.user);
+                let is_listed = response.names.iter().any(|name| name == slice.user);
                 is_listed == self.model.accounts().user(slice.user).is_some()
             }
             Op::RoleList {} => slice.roles().all(|role| {
-                let is_listed = told.names.iter().any(|name| name == role);
-                is_listed == self.model.accounts().knows_role(role)
+                let is_listed = response.names.iter().any(|name| name == role);
+                is_listed == self.model.accounts().role_exists(role)
             }),
-            op if slice.knows_conditions(op) => {
+            op if slice.tracks_preconditions(op) => {
                 let mut reply = self.model.clone().perform(0, op);
-                reply.revision = told.revision;
-                is_same(op, told, &reply)
+                reply.revision = response.revision;
+                replies_match(op, response, &reply)
             }
             _ => true,
         };
-        if is_right { Step::Same } else { Step::Wrong }
+        if is_correct {
+            StepResult::Unchanged
+        } else {
+            StepResult::Invalid
+        }
     }
 
-    fn moved_to(&self, after: Model) -> Step {
+    fn transition_to(&self, after: ReferenceModel) -> StepResult {
         let is_same = after.kv_revision() == self.model.kv_revision()
             && after.keys().compacted() == self.model.keys().compacted()
             && after.accounts().generation() == self.model.accounts().generation();
         if is_same {
-            return Step::Same;
+            return StepResult::Unchanged;
         }
-        Step::New(State {
+        StepResult::Changed(SearchState {
             model: after,
             ..self.clone()
         })
     }
 
-    fn log_in(&self, call: &Call<'_>, user: &str, password: &str) -> Step {
+    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> StepResult {
         let accounts = self.model.accounts();
         let Some(epoch) = accounts.epoch(user) else {
-            return Step::Wrong;
+            return StepResult::Invalid;
         };
         if !accounts.is_enabled() || !self.model.accounts().is_password(user, password) {
-            return Step::Wrong;
+            return StepResult::Invalid;
         }
         if !call.token_is_used {
-            return Step::Same;
+            return StepResult::Unchanged;
         }
-        let bound = Bound {
+        let binding = TokenBinding {
             user: user.into(),
             epoch,
             auth_revision: accounts.revision(),
         };
         let mut after = self.clone();
-        after.tokens.insert(call.number, bound);
-        Step::New(after)
+        after.tokens.insert(call.number, binding);
+        StepResult::Changed(after)
     }
 }

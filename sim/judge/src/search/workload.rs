@@ -7,8 +7,8 @@
 pub use crate::deprecated::{make, make_with_order};
 
 use crate::history_file::FORMAT;
-use crate::model::{Caller, Model, Refusal};
-use crate::random::Random;
+use crate::model::{Caller, ReferenceModel, Refusal};
+use crate::random::Rng;
 use crate::record::{
     Compare, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply,
     What,
@@ -16,9 +16,11 @@ use crate::record::{
 use crate::text::Text;
 use std::collections::BTreeMap;
 
+pub use crate::deprecated::search_workload_aliases::*;
+
 /// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub struct Size {
+pub struct WorkloadParams {
     /// Number of concurrent clients. Every fourth client, starting with the first, is an administrator.
     pub clients: u64,
     /// Total number of calls, excluding the setup.
@@ -32,7 +34,7 @@ pub struct Size {
 
 /// A scheduled step of the generator.
 #[derive(Clone, Copy, Debug)]
-enum Stage {
+enum ScheduledStep {
     /// The client sends its next call.
     Send,
     /// The call with this number takes effect.
@@ -42,7 +44,7 @@ enum Stage {
 }
 
 /// A call that has been sent and is not finished yet.
-struct Open {
+struct InFlightCall {
     client: usize,
     token: Option<u64>,
     op: Op,
@@ -51,7 +53,7 @@ struct Open {
 }
 
 #[derive(Default)]
-struct Client {
+struct WorkloadClient {
     token: Option<u64>,
     user: &'static str,
     password: String,
@@ -64,34 +66,34 @@ const KEYS: [&str; 8] = [
     "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
 ];
 
-struct Making {
-    random: Random,
-    model: Model,
+struct WorkloadGenerator {
+    rng: Rng,
+    model: ReferenceModel,
     /// Number of log entries so far.
     index: u64,
     now_us: u64,
-    queue: BTreeMap<(u64, u64), (Stage, usize)>,
+    queue: BTreeMap<(u64, u64), (ScheduledStep, usize)>,
     queued: u64,
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, InFlightCall>,
     calls: u64,
-    clients: Vec<Client>,
+    clients: Vec<WorkloadClient>,
     events: Vec<Event>,
     values: u64,
     order: Vec<u64>,
-    size: Size,
+    params: WorkloadParams,
 }
 
 /// Generates the history for a seed.
-pub fn generate(seed: u64, size: Size) -> History {
-    generate_with_order(seed, size).0
+pub fn generate(seed: u64, params: WorkloadParams) -> History {
+    generate_with_order(seed, params).0
 }
 
 /// Generates the history for a seed, and also returns the order in which the calls were decided. The order contains all
 /// answered calls, and the lost calls that took effect.
-pub fn generate_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
-    let mut making = Making {
-        random: Random(seed),
-        model: Model::new(),
+pub fn generate_with_order(seed: u64, params: WorkloadParams) -> (History, Vec<u64>) {
+    let mut generator = WorkloadGenerator {
+        rng: Rng(seed),
+        model: ReferenceModel::new(),
         index: 0,
         now_us: 0,
         queue: BTreeMap::new(),
@@ -102,10 +104,10 @@ pub fn generate_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
         events: Vec::new(),
         values: 0,
         order: Vec::new(),
-        size,
+        params,
     };
-    making.set_up();
-    making.run();
+    generator.set_up();
+    generator.run();
     let header = Header {
         format: FORMAT.into(),
         version: FORMAT_VERSION,
@@ -114,11 +116,11 @@ pub fn generate_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
         members: 3,
         ..Header::default()
     };
-    let events = making.events;
-    (History { header, events }, making.order)
+    let events = generator.events;
+    (History { header, events }, generator.order)
 }
 
-impl Making {
+impl WorkloadGenerator {
     fn set_up(&mut self) {
         let mut ops = vec![user_add("root", "r"), grant_role("root", "root")];
         for role in ROLES {
@@ -131,21 +133,21 @@ impl Making {
             ops.push(grant_role(user, ROLES[number % ROLES.len()]));
         }
         ops.push(Op::AuthEnable {});
-        self.clients.push(Client::default());
+        self.clients.push(WorkloadClient::default());
         for op in ops {
             let call = self.send(0, None, op, false);
             self.decide(call);
             self.end(call);
         }
         self.clients.clear();
-        for number in 0..self.size.clients {
+        for number in 0..self.params.clients {
             let user = if number % 4 == 0 {
                 "root"
             } else {
-                let index = self.random.below(USERS.len() as u64);
+                let index = self.rng.below(USERS.len() as u64);
                 USERS[usize::try_from(index).unwrap_or(0)]
             };
-            self.clients.push(Client {
+            self.clients.push(WorkloadClient {
                 token: None,
                 user,
                 password: if user == "root" { "r" } else { "p" }.into(),
@@ -156,57 +158,53 @@ impl Making {
     fn run(&mut self) {
         self.calls = 0;
         for client in 0..self.clients.len() {
-            self.later(10_000, Stage::Send, client);
+            self.schedule_within(10_000, ScheduledStep::Send, client);
         }
-        while let Some(((at, _), (stage, client))) = self.queue.pop_first() {
+        while let Some(((at, _), (step, client))) = self.queue.pop_first() {
             self.now_us = at;
-            match stage {
-                Stage::Send if self.calls >= self.size.calls => {}
-                Stage::Send => {
+            match step {
+                ScheduledStep::Send if self.calls >= self.params.calls => {}
+                ScheduledStep::Send => {
                     let (token, op) = self.next_call(client);
-                    let is_lost = self.random.chance(self.size.unknown_percent);
+                    let is_lost = self.rng.chance(self.params.unknown_percent);
                     let call = self.send(client, token, op, is_lost);
-                    let first = self.travel();
+                    let first = self.random_latency();
                     // A lost call takes effect before its client times out, afterwards, or never.
-                    if !is_lost || self.random.chance(70) {
-                        let late = if is_lost && self.random.chance(30) {
+                    if !is_lost || self.rng.chance(70) {
+                        let late = if is_lost && self.rng.chance(30) {
                             20
                         } else {
                             1
                         };
-                        self.at(first * late, Stage::Decide(call), client);
+                        self.schedule_after(first * late, ScheduledStep::Decide(call), client);
                     }
-                    let back = self.travel();
-                    self.at(first + back + 1, Stage::End(call), client);
+                    let back = self.random_latency();
+                    self.schedule_after(first + back + 1, ScheduledStep::End(call), client);
                 }
-                Stage::Decide(call) => self.decide(call),
-                Stage::End(call) => {
+                ScheduledStep::Decide(call) => self.decide(call),
+                ScheduledStep::End(call) => {
                     self.end(call);
-                    self.later(4_000, Stage::Send, client);
+                    self.schedule_within(4_000, ScheduledStep::Send, client);
                 }
             }
         }
     }
 
     /// Returns a random one-way latency in microseconds: usually up to about 2 ms, sometimes much longer.
-    fn travel(&mut self) -> u64 {
-        let most = if self.random.chance(10) {
-            20_000
-        } else {
-            2_000
-        };
-        200 + self.random.below(most)
+    fn random_latency(&mut self) -> u64 {
+        let most = if self.rng.chance(10) { 20_000 } else { 2_000 };
+        200 + self.rng.below(most)
     }
 
-    fn later(&mut self, most_us: u64, stage: Stage, client: usize) {
-        let wait = self.random.below(most_us);
-        self.at(wait, stage, client);
+    fn schedule_within(&mut self, most_us: u64, step: ScheduledStep, client: usize) {
+        let wait = self.rng.below(most_us);
+        self.schedule_after(wait, step, client);
     }
 
-    fn at(&mut self, wait_us: u64, stage: Stage, client: usize) {
+    fn schedule_after(&mut self, wait_us: u64, step: ScheduledStep, client: usize) {
         self.queued += 1;
         let key = (self.now_us + wait_us, self.queued);
-        self.queue.insert(key, (stage, client));
+        self.queue.insert(key, (step, client));
     }
 
     fn push(&mut self, what: What) {
@@ -217,7 +215,7 @@ impl Making {
     fn send(&mut self, client: usize, token: Option<u64>, op: Op, is_lost: bool) -> u64 {
         self.calls += 1;
         let call = self.events.len() as u64 + 1; // Unique across the setup and the workload.
-        let member = 1 + self.random.below(3);
+        let member = 1 + self.rng.below(3);
         self.push(What::Invoke {
             call,
             client: format!("c{client}").into(),
@@ -227,7 +225,7 @@ impl Making {
         });
         self.open.insert(
             call,
-            Open {
+            InFlightCall {
                 client,
                 token,
                 op,
@@ -240,35 +238,35 @@ impl Making {
 
     /// Decides a call against the model, and applies it if it is accepted.
     fn decide(&mut self, call: u64) {
-        let Some(mut open) = self.open.remove(&call) else {
+        let Some(mut in_flight) = self.open.remove(&call) else {
             return;
         };
         self.index += 1;
-        let answer = match &open.op {
+        let answer = match &in_flight.op {
             Op::Login { user, password } => self.log_in(call, user, password),
             op => {
-                let caller = open
+                let caller = in_flight
                     .token
                     .map_or(Caller::Anonymous, |login| Caller::Bearer { login });
                 match self.model.apply(self.index, caller, op) {
-                    Err(_) if self.is_to_be_wrong(&open) => {
-                        self.size.wrong = false;
+                    Err(_) if self.should_inject_violation(&in_flight) => {
+                        self.params.wrong = false;
                         Ok(self.model.perform(self.index, op))
                     }
                     answer => answer,
                 }
             }
         };
-        if answer.is_ok() || !open.is_lost {
+        if answer.is_ok() || !in_flight.is_lost {
             self.order.push(call);
         }
-        open.answer = Some(answer);
-        self.open.insert(call, open);
+        in_flight.answer = Some(answer);
+        self.open.insert(call, in_flight);
     }
 
-    fn is_to_be_wrong(&self, open: &Open) -> bool {
-        let is_put = matches!(open.op, Op::Put { .. });
-        self.size.wrong && is_put && !open.is_lost && 2 * self.calls > self.size.calls
+    fn should_inject_violation(&self, in_flight: &InFlightCall) -> bool {
+        let is_put = matches!(in_flight.op, Op::Put { .. });
+        self.params.wrong && is_put && !in_flight.is_lost && 2 * self.calls > self.params.calls
     }
 
     fn log_in(&mut self, call: u64, user: &str, password: &str) -> Result<Reply, Refusal> {
@@ -284,32 +282,32 @@ impl Making {
     }
 
     fn end(&mut self, call: u64) {
-        let Some(open) = self.open.get(&call) else {
+        let Some(in_flight) = self.open.get(&call) else {
             return;
         };
-        let outcome = match &open.answer {
-            Some(answer) if !open.is_lost => outcome(answer),
+        let outcome = match &in_flight.answer {
+            Some(answer) if !in_flight.is_lost => outcome(answer),
             _ => Outcome::Unknown {
                 code: "DeadlineExceeded".into(),
                 message: "deadline".into(),
             },
         };
-        let client = &mut self.clients[open.client];
-        match (&open.op, &outcome) {
+        let client = &mut self.clients[in_flight.client];
+        match (&in_flight.op, &outcome) {
             (Op::Login { .. }, Outcome::Ok(_)) => client.token = Some(call),
             (_, Outcome::Refused { message, .. }) if message.contains("invalid auth token") => {
                 client.token = None;
             }
             _ => {}
         }
-        if open.answer.is_some() {
+        if in_flight.answer.is_some() {
             self.open.remove(&call);
         }
         self.push(What::Return { call, outcome });
     }
 
     fn next_call(&mut self, client: usize) -> (Option<u64>, Op) {
-        let Client {
+        let WorkloadClient {
             token,
             user,
             ref password,
@@ -319,29 +317,29 @@ impl Making {
             password: password.as_str().into(),
         };
         match token {
-            None if user != "root" && self.random.chance(30) => {
+            None if user != "root" && self.rng.chance(30) => {
                 // The password may have been changed, so guess one of the three possible values.
-                let password = self.random.pick(&["p", "q", "s"]).to_owned();
+                let password = self.rng.pick(&["p", "q", "s"]).to_owned();
                 self.clients[client].password.clone_from(&password);
                 let (user, password) = (user.into(), password.into());
                 (None, Op::Login { user, password })
             }
             None => (None, login),
-            Some(_) if self.random.chance(2) => (None, login),
-            Some(_) if self.random.chance(3) => (token, Op::AuthStatus {}),
-            Some(_) if user == "root" && self.random.chance(30) => (token, self.admin_call()),
+            Some(_) if self.rng.chance(2) => (None, login),
+            Some(_) if self.rng.chance(3) => (token, Op::AuthStatus {}),
+            Some(_) if user == "root" && self.rng.chance(30) => (token, self.admin_call()),
             Some(_) => (token, self.data_call()),
         }
     }
 
     fn admin_call(&mut self) -> Op {
-        let user = self.random.pick(&USERS);
-        let role = self.random.pick(&ROLES);
-        let password = self.random.pick(&["p", "q", "s"]);
+        let user = self.rng.pick(&USERS);
+        let role = self.rng.pick(&ROLES);
+        let password = self.rng.pick(&["p", "q", "s"]);
         let kinds = [GrantKind::Read, GrantKind::Write, GrantKind::Readwrite];
-        let kind = kinds[usize::try_from(self.random.below(3)).unwrap_or(0)];
-        let key = self.random.pick(&KEYS);
-        match self.random.below(100) {
+        let kind = kinds[usize::try_from(self.rng.below(3)).unwrap_or(0)];
+        let key = self.rng.pick(&KEYS);
+        match self.rng.below(100) {
             0..22 => grant_role(user, role),
             22..40 => Op::RevokeRole {
                 user: user.into(),
@@ -369,14 +367,14 @@ impl Making {
     }
 
     fn data_call(&mut self) -> Op {
-        let key = self.random.pick(&KEYS);
+        let key = self.rng.pick(&KEYS);
         self.values += 1;
         let value = self.values.to_string();
-        match self.random.below(20) {
+        match self.rng.below(20) {
             0 => Op::Delete {
                 key: key.into(),
                 range_end: Text::default(),
-                prev_kv: self.random.chance(50),
+                prev_kv: self.rng.chance(50),
             },
             1 => Op::Txn {
                 compare: vec![Compare {

@@ -1,17 +1,17 @@
 //! The fake cluster: a single log, the state after its last entry, and each member's applied index.
 
-use super::record::{MEMBERS, Record};
-use crate::model::{Caller, Model, Refusal};
-use crate::random::Random;
+use super::recorder::{MEMBERS, Recorder};
+use crate::model::{Caller, ReferenceModel, Refusal};
+use crate::random::Rng;
 use crate::record::{Applied, Op, Reply, What};
 use std::collections::VecDeque;
 
 /// Maximum number of entries by which a member lags.
 const LAG_MAX: u64 = 40;
 
-pub(super) struct Cluster {
+pub(super) struct FakeCluster {
     /// State after the last entry.
-    pub(super) model: Model,
+    pub(super) model: ReferenceModel,
     /// Suffix of the log that some member may not have applied yet.
     log: VecDeque<Applied>,
     /// Index of the last entry.
@@ -23,22 +23,22 @@ pub(super) struct Cluster {
     digest: u64,
 }
 
-impl Cluster {
+impl FakeCluster {
     /// Starts three empty members and appends the leader's empty entry.
-    pub(super) fn start(record: &mut Record, rng: &mut Random) -> Cluster {
-        let mut cluster = Cluster {
-            model: Model::new(),
+    pub(super) fn start(recorder: &mut Recorder, rng: &mut Rng) -> FakeCluster {
+        let mut cluster = FakeCluster {
+            model: ReferenceModel::new(),
             log: VecDeque::new(),
             index: 0,
             applied: vec![0; usize::try_from(MEMBERS).expect("a few")],
             // As in the server, request ids start at a random number chosen at boot.
-            request_ids: (0..MEMBERS).map(|_| rng.draw() >> 1).collect(),
+            request_ids: (0..MEMBERS).map(|_| rng.next_u64() >> 1).collect(),
             digest: 0,
         };
         for member in 1..=MEMBERS {
-            record.push(What::Started { member, index: 0 });
+            recorder.push(What::Started { member, index: 0 });
         }
-        record.push(What::Role {
+        recorder.push(What::Role {
             member: 1,
             term: 1,
             leader: true,
@@ -48,11 +48,11 @@ impl Cluster {
     }
 
     /// Lets all members catch up, and records their final states.
-    pub(super) fn stop(mut self, record: &mut Record) {
-        record.push(What::Healed);
+    pub(super) fn stop(mut self, recorder: &mut Recorder) {
+        recorder.push(What::Healed);
         for member in 1..=MEMBERS {
-            self.catch_up(member, self.index, record);
-            record.push(What::Probe {
+            self.catch_up(member, self.index, recorder);
+            recorder.push(What::Probe {
                 member,
                 index: self.index,
                 kv_hash: 1,
@@ -63,11 +63,11 @@ impl Cluster {
     }
 
     /// Records that `member` proposes a call, and returns the new request id.
-    pub(super) fn propose(&mut self, member: u64, call: u64, record: &mut Record) -> u64 {
-        let last = &mut self.request_ids[place(member)];
+    pub(super) fn propose(&mut self, member: u64, call: u64, recorder: &mut Recorder) -> u64 {
+        let last = &mut self.request_ids[member_index(member)];
         *last += 1;
         let request_id = *last;
-        record.push(What::Proposed {
+        recorder.push(What::Proposed {
             member,
             call,
             request_id,
@@ -105,14 +105,14 @@ impl Cluster {
         epoch: u64,
     ) -> bool {
         let accounts = self.model.accounts();
-        let has_lasted = accounts.is_enabled() && accounts.epoch(user) == Some(epoch);
-        if has_lasted {
+        let is_still_valid = accounts.is_enabled() && accounts.epoch(user) == Some(epoch);
+        if is_still_valid {
             let index = self.index + 1;
             self.model.issue(index, call, user, password, index);
         }
-        let decision = if has_lasted { "ok" } else { "again" };
+        let decision = if is_still_valid { "ok" } else { "again" };
         self.append(request_id, "login", "", 0, decision);
-        has_lasted
+        is_still_valid
     }
 
     fn append(&mut self, request_id: u64, kind: &str, user: &str, stamp: u64, decision: &str) {
@@ -139,13 +139,13 @@ impl Cluster {
     }
 
     /// Makes a member apply all entries up to `index`.
-    pub(super) fn catch_up(&mut self, member: u64, index: u64, record: &mut Record) {
+    pub(super) fn catch_up(&mut self, member: u64, index: u64, recorder: &mut Recorder) {
         let first = self.index + 1 - self.log.len() as u64;
-        let applied = &mut self.applied[place(member)];
+        let applied = &mut self.applied[member_index(member)];
         while *applied < index {
             *applied += 1;
             let at = usize::try_from(*applied - first).expect("an index into a log in memory");
-            record.push(What::Applied(Box::new(Applied {
+            recorder.push(What::Applied(Box::new(Applied {
                 member,
                 ..self.log[at].clone()
             })));
@@ -154,13 +154,13 @@ impl Cluster {
 
     /// Occasionally lets a random member catch up, limits every member's lag to `LAG_MAX`, and drops the entries that
     /// all have applied.
-    pub(super) fn drift(&mut self, record: &mut Record, rng: &mut Random) {
+    pub(super) fn advance_members(&mut self, recorder: &mut Recorder, rng: &mut Rng) {
         if rng.chance(20) {
-            self.catch_up(rng.between(1, MEMBERS), self.index, record);
+            self.catch_up(rng.between(1, MEMBERS), self.index, recorder);
         }
         for member in 1..=MEMBERS {
             let least = self.index.saturating_sub(LAG_MAX);
-            self.catch_up(member, least, record);
+            self.catch_up(member, least, recorder);
         }
         let everywhere = self.applied.iter().min().copied().unwrap_or(0);
         while self
@@ -174,7 +174,7 @@ impl Cluster {
 }
 
 /// Converts a member's number to an index into per-member vectors.
-fn place(member: u64) -> usize {
+fn member_index(member: u64) -> usize {
     usize::try_from(member - 1).expect("members are few")
 }
 

@@ -8,48 +8,48 @@
 
 mod client;
 mod cluster;
-mod record;
+mod recorder;
 mod workload;
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::synthetic_history as history;
 
 use crate::history_file::FORMAT;
-use crate::random::Random;
+use crate::random::Rng;
 use crate::record::{FORMAT_VERSION, Header, History};
-use client::Client;
-use cluster::Cluster;
-use record::{MEMBERS, Record};
+use client::FakeClient;
+use cluster::FakeCluster;
+use recorder::{MEMBERS, Recorder};
 use workload::CLIENTS;
 
 /// Generates a correct history of at least `calls` calls, all of which return. The same seed gives the same history.
 pub fn generate(calls: u64, seed: u64) -> History {
-    let mut record = Record::default();
-    let mut rng = Random(seed);
-    let mut cluster = Cluster::start(&mut record, &mut rng);
-    let mut clients: Vec<Client> = (0..CLIENTS).map(Client::new).collect();
+    let mut recorder = Recorder::default();
+    let mut rng = Rng(seed);
+    let mut cluster = FakeCluster::start(&mut recorder, &mut rng);
+    let mut clients: Vec<FakeClient> = (0..CLIENTS).map(FakeClient::new).collect();
     for op in workload::set_up() {
         let root = &mut clients[0];
-        root.send(op, None, &mut record, &mut rng);
+        root.send(op, None, &mut recorder, &mut rng);
         while root.is_busy() {
-            record.pause(&mut rng);
-            root.advance(&mut cluster, &mut record, &mut rng);
+            recorder.advance_time(&mut rng);
+            root.advance(&mut cluster, &mut recorder, &mut rng);
         }
     }
-    while record.calls < calls {
+    while recorder.calls < calls {
         let choice = rng.between(0, CLIENTS - 1);
         let client = usize::try_from(choice).expect("fewer clients than an index can count");
-        record.pause(&mut rng);
-        clients[client].advance(&mut cluster, &mut record, &mut rng);
-        cluster.drift(&mut record, &mut rng);
+        recorder.advance_time(&mut rng);
+        clients[client].advance(&mut cluster, &mut recorder, &mut rng);
+        cluster.advance_members(&mut recorder, &mut rng);
     }
     for client in &mut clients {
         while client.is_busy() {
-            record.pause(&mut rng);
-            client.advance(&mut cluster, &mut record, &mut rng);
+            recorder.advance_time(&mut rng);
+            client.advance(&mut cluster, &mut recorder, &mut rng);
         }
     }
-    cluster.stop(&mut record);
+    cluster.stop(&mut recorder);
     let header = Header {
         format: FORMAT.into(),
         version: FORMAT_VERSION,
@@ -58,7 +58,7 @@ pub fn generate(calls: u64, seed: u64) -> History {
         members: MEMBERS,
         ..Header::default()
     };
-    let events = record.events;
+    let events = recorder.events;
     History { header, events }
 }
 
@@ -71,7 +71,7 @@ mod tests {
     use crate::verdict::{Verdict, VerdictKind};
 
     #[test]
-    fn the_judge_objects_to_nothing() {
+    fn generated_history_passes_the_checker() {
         let history = generate(20_000, 1);
         assert_eq!(verdict_of(&history), Verdict::ok());
         let counts = count(&history);
@@ -88,15 +88,15 @@ mod tests {
 
     #[test]
     fn one_flipped_decision_among_thousands_is_found() {
-        let right = generate(20_000, 2);
+        let original = generate(20_000, 2);
         for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
-            let mut history = right.clone();
+            let mut history = original.clone();
             // Flip the last put that has this decision.
-            let is_one = |event: &Event| {
+            let is_target = |event: &Event| {
                 matches!(&event.what, What::Applied(applied)
                 if applied.kind == "put" && applied.decision == from)
             };
-            let at = history.events.iter().rposition(is_one).unwrap();
+            let at = history.events.iter().rposition(is_target).unwrap();
             let What::Applied(chosen) = history.events[at].what.clone() else {
                 unreachable!("as chosen");
             };
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn one_flipped_answer_of_a_read_among_thousands_is_found() {
+    fn one_flipped_read_response_among_thousands_is_found() {
         let mut history = generate(20_000, 3);
         let is_read = |event: &Event| {
             matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_gives_the_same_history() {
+    fn same_seed_gives_the_same_history() {
         assert_eq!(generate(500, 4), generate(500, 4));
         assert_ne!(generate(500, 4), generate(500, 5));
     }

@@ -1,8 +1,8 @@
 //! Workload of the fake clients. Each user has one role, and each role has access to one part of the key space.
 
-use super::cluster::Cluster;
-use super::record::Record;
-use crate::random::Random;
+use super::cluster::FakeCluster;
+use super::recorder::Recorder;
+use crate::random::Rng;
 use crate::record::{Compare, Grant, GrantKind, Op, Operand};
 use crate::text::Text;
 
@@ -41,8 +41,8 @@ fn grant(part: u64) -> Grant {
 }
 
 /// Returns a password that has not been used before.
-fn password(record: &Record) -> Text {
-    format!("p{}", record.calls).into()
+fn password(recorder: &Recorder) -> Text {
+    format!("p{}", recorder.calls).into()
 }
 
 /// Returns root's setup calls, which create the users and roles, enable auth and log in.
@@ -86,26 +86,26 @@ fn log_in(user: &Text, password: &str) -> Op {
 pub(super) fn next(
     user: &Text,
     token: Option<u64>,
-    cluster: &Cluster,
-    record: &Record,
-    rng: &mut Random,
+    cluster: &FakeCluster,
+    recorder: &Recorder,
+    rng: &mut Rng,
 ) -> (Op, Option<u64>) {
-    if token.is_none() || rng.rarely(15) {
+    if token.is_none() || rng.chance_per_mille(15) {
         let known = cluster.model.accounts().user(user);
-        let right = known.map_or("none", |user| user.password.as_str());
-        let password = if rng.chance(10) { "wrong" } else { right };
+        let correct = known.map_or("none", |user| user.password.as_str());
+        let password = if rng.chance(10) { "wrong" } else { correct };
         return (log_in(user, password), None);
     }
     // Only root may change users and roles. Like every client, it has one call in progress at a time.
     if user == "root" && rng.chance(60) {
-        return (change(record, rng), token);
+        return (admin_op(recorder, rng), token);
     }
     let part = part(user, rng);
-    (data(record, rng, part), token)
+    (data_op(recorder, rng, part), token)
 }
 
 /// Chooses the part of the key space for a call: usually the part of the user's initial role.
-fn part(user: &Text, rng: &mut Random) -> u64 {
+fn part(user: &Text, rng: &mut Rng) -> u64 {
     let number = user.trim_start_matches('u').parse::<u64>();
     match number {
         Ok(number) if rng.chance(90) => number % PARTS,
@@ -114,18 +114,18 @@ fn part(user: &Text, rng: &mut Random) -> u64 {
 }
 
 /// Returns a random admin call. Grants outnumber revocations, so that most calls stay allowed.
-fn change(record: &Record, rng: &mut Random) -> Op {
+fn admin_op(recorder: &Recorder, rng: &mut Rng) -> Op {
     let number = rng.between(1, CLIENTS - 1);
     let part = number % PARTS;
     match rng.between(0, 39) {
         0 => Op::UserDelete { user: user(number) },
         1..=4 => Op::UserAdd {
             user: user(number),
-            password: password(record),
+            password: password(recorder),
         },
         5..=10 => Op::ChangePassword {
             user: user(number),
-            password: password(record),
+            password: password(recorder),
         },
         11 => Op::RevokeRole {
             user: user(number),
@@ -150,9 +150,9 @@ fn change(record: &Record, rng: &mut Random) -> Op {
     }
 }
 
-fn data(record: &Record, rng: &mut Random, part: u64) -> Op {
+fn data_op(recorder: &Recorder, rng: &mut Rng, part: u64) -> Op {
     let key = key(part, rng.between(0, KEYS - 1));
-    let value: Text = format!("v{}", record.calls).into();
+    let value: Text = format!("v{}", recorder.calls).into();
     match rng.between(0, 99) {
         0..=4 => Op::Delete {
             key,

@@ -1,9 +1,9 @@
 //! Anomalies that occur when each member decides on its own copy of users and roles, as etcd does. They are used to
 //! name the cause of a wrong response.
 
-use super::auth::Auth;
-use super::call::{Answer, Call};
-use super::state::State;
+use super::auth::V2Auth;
+use super::call::{V2Call, V2Response};
+use super::state::V2State;
 use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
@@ -13,30 +13,30 @@ use std::collections::BTreeSet;
 pub(super) enum Anomaly {
     LostChange,
     TornCheck,
-    UnknownSwitch,
+    StaleAuthSetting,
     OldPassword,
     StaleValue,
     StaleRefusal,
-    WatchGoesOn,
-    LateWrite,
-    StaleGrant,
+    WatchAfterRevocation,
+    StaleWritePermission,
+    StaleReadPermission,
 }
 
 impl Anomaly {
     pub(super) const ALL: [Anomaly; 9] = [
         Anomaly::LostChange,
         Anomaly::TornCheck,
-        Anomaly::UnknownSwitch,
+        Anomaly::StaleAuthSetting,
         Anomaly::OldPassword,
         Anomaly::StaleValue,
         Anomaly::StaleRefusal,
-        Anomaly::WatchGoesOn,
-        Anomaly::LateWrite,
-        Anomaly::StaleGrant,
+        Anomaly::WatchAfterRevocation,
+        Anomaly::StaleWritePermission,
+        Anomaly::StaleReadPermission,
     ];
 
     /// Returns the description of the anomaly for a verdict.
-    pub(super) fn says(self) -> &'static str {
+    pub(super) fn description(self) -> &'static str {
         match self {
             Anomaly::LostChange => {
                 "a change of a user or a role was overwritten by a concurrent one"
@@ -44,7 +44,7 @@ impl Anomaly {
             Anomaly::TornCheck => {
                 "a check combined a user's roles and their permissions from different moments"
             }
-            Anomaly::UnknownSwitch => {
+            Anomaly::StaleAuthSetting => {
                 "a member had not heard that authentication is on, or what guests may do"
             }
             Anomaly::OldPassword => "a member had not heard that the password was changed",
@@ -52,136 +52,145 @@ impl Anomaly {
             Anomaly::StaleRefusal => {
                 "a change was refused by a member that had not heard of an earlier one"
             }
-            Anomaly::WatchGoesOn => "a watch went on after its permission was revoked",
-            Anomaly::LateWrite => "a write was decided by outdated permissions",
-            Anomaly::StaleGrant => "a read was decided by outdated permissions",
+            Anomaly::WatchAfterRevocation => "a watch went on after its permission was revoked",
+            Anomaly::StaleWritePermission => "a write was decided by outdated permissions",
+            Anomaly::StaleReadPermission => "a read was decided by outdated permissions",
         }
     }
 }
 
 /// Anomalies that the model accepts although they are violations.
 #[derive(Default)]
-pub(super) struct Forgiven(pub(super) BTreeSet<Anomaly>);
+pub(super) struct ToleratedAnomalies(pub(super) BTreeSet<Anomaly>);
 
-impl Forgiven {
-    /// Returns the state after a call whose response differs from the correct one, `right`, if a tolerated anomaly
+impl ToleratedAnomalies {
+    /// Returns the state after a call whose response differs from the correct one, `expected`, if a tolerated anomaly
     /// explains it.
-    pub(super) fn excused(
+    pub(super) fn tolerate(
         &self,
-        state: &State,
-        call: &Call,
-        answer: Option<&Answer>,
-        right: &Answer,
-    ) -> Option<State> {
-        let is_denied = answer == Some(&Answer::Denied);
-        let was_due = *right == Answer::Denied;
-        if is_denied != was_due {
+        state: &V2State,
+        call: &V2Call,
+        answer: Option<&V2Response>,
+        expected: &V2Response,
+    ) -> Option<V2State> {
+        let is_denied = answer == Some(&V2Response::Denied);
+        let should_be_denied = *expected == V2Response::Denied;
+        if is_denied != should_be_denied {
             let cause = self.cause(state, call, !is_denied)?;
             if is_denied {
                 return Some(state.clone());
             }
-            let is_behind = cause != Anomaly::LostChange;
-            return carried_out(state, call, answer, is_behind);
+            let is_stale = cause != Anomaly::LostChange;
+            return execute_permitted(state, call, answer, is_stale);
         }
         let stale = self.0.contains(&Anomaly::StaleValue);
-        if stale && answer.is_some() && answer != Some(right) && call.ask.is_read() {
-            return carried_out(state, call, answer, true);
+        if stale && answer.is_some() && answer != Some(expected) && call.request.is_read() {
+            return execute_permitted(state, call, answer, true);
         }
-        let refuses = |auth: &Auth| {
-            let mut then = State {
+        let refuses = |auth: &V2Auth| {
+            let mut stale_state = V2State {
                 auth: auth.clone(),
-                ..State::default()
+                ..V2State::default()
             };
-            then.carry_out(&call.ask).is_none()
+            stale_state.execute(&call.request).is_none()
         };
-        let refused = self.0.contains(&Anomaly::StaleRefusal) && answer == Some(&Answer::Refused);
-        if refused && !call.ask.is_read() {
-            let mut believed = state.past.believed(call.seen.as_ref()?);
-            if believed.any(refuses) {
+        let refused =
+            self.0.contains(&Anomaly::StaleRefusal) && answer == Some(&V2Response::Refused);
+        if refused && !call.request.is_read() {
+            let mut stale_views = state.auth_history.stale_states(call.context.as_ref()?);
+            if stale_views.any(refuses) {
                 return Some(state.clone());
             }
         }
         // A lost change can alter whether a later change is valid.
         let is_lost = self.0.contains(&Anomaly::LostChange)
-            && state.past.doubted(&state.auth, true).is_some();
+            && state
+                .auth_history
+                .with_uncertain_grants(&state.auth, true)
+                .is_some();
         match answer {
-            Some(Answer::Refused) if is_lost => Some(state.clone()),
-            Some(Answer::Done) if is_lost && *right == Answer::Refused => Some(state.clone()),
+            Some(V2Response::Refused) if is_lost => Some(state.clone()),
+            Some(V2Response::Done) if is_lost && *expected == V2Response::Refused => {
+                Some(state.clone())
+            }
             _ => None,
         }
     }
 
     /// Returns a tolerated anomaly that would make a member permit the call (if `permits` is true) or deny it.
-    fn cause(&self, state: &State, call: &Call, permits: bool) -> Option<Anomaly> {
-        let seen = call.seen.as_ref()?;
-        let believed: Vec<&Auth> = state.past.believed(seen).collect();
-        let of = |auth: &&Auth| {
-            (auth.permits(call) == permits).then(|| between(auth, &state.auth, call))
+    fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<Anomaly> {
+        let context = call.context.as_ref()?;
+        let stale_views: Vec<&V2Auth> = state.auth_history.stale_states(context).collect();
+        let cause_in = |auth: &&V2Auth| {
+            (auth.permits(call) == permits).then(|| classify_staleness(auth, &state.auth, call))
         };
-        let causes = believed.iter().filter_map(of);
+        let causes = stale_views.iter().filter_map(cause_in);
         let mut known = causes.filter(|cause| self.0.contains(cause));
         if let Some(cause) = known.next() {
             return Some(cause);
         }
         let is_torn = || {
-            let newer = |at: usize| believed[at..].iter().copied().chain([&state.auth]);
-            let mut steps = believed.iter().enumerate();
+            let newer = |at: usize| stale_views[at..].iter().copied().chain([&state.auth]);
+            let mut steps = stale_views.iter().enumerate();
             steps.any(|(at, auth)| {
-                let standing = auth.standing(call);
-                newer(at).any(|newer| newer.allows(&standing, &call.ask) == permits)
+                let access = auth.access_of(call);
+                newer(at).any(|newer| newer.allows(&access, &call.request) == permits)
             })
         };
         if self.0.contains(&Anomaly::TornCheck) && is_torn() {
             return Some(Anomaly::TornCheck);
         }
-        let doubted = state.past.doubted(&state.auth, permits);
-        let is_lost = doubted.is_some_and(|auth| auth.permits(call) == permits);
+        let uncertain = state
+            .auth_history
+            .with_uncertain_grants(&state.auth, permits);
+        let is_lost = uncertain.is_some_and(|auth| auth.permits(call) == permits);
         (self.0.contains(&Anomaly::LostChange) && is_lost).then_some(Anomaly::LostChange)
     }
 }
 
 /// Returns the anomaly that occurs if the call is decided on the state `before` instead of `now`.
-fn between(before: &Auth, now: &Auth, call: &Call) -> Anomaly {
-    let password = |auth: &Auth| auth.users.get(&call.user).map(|user| user.password.clone());
+fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> Anomaly {
+    let password = |auth: &V2Auth| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
     if before.enabled != now.enabled || call.user.is_empty() {
-        Anomaly::UnknownSwitch
+        Anomaly::StaleAuthSetting
     } else if passwords.is_some_and(|(before, now)| before != now) {
         Anomaly::OldPassword
     } else {
-        match call.ask {
-            V2Ask::Get { .. } => Anomaly::StaleGrant,
-            V2Ask::Watch { .. } => Anomaly::WatchGoesOn,
-            _ => Anomaly::LateWrite,
+        match call.request {
+            V2Ask::Get { .. } => Anomaly::StaleReadPermission,
+            V2Ask::Watch { .. } => Anomaly::WatchAfterRevocation,
+            _ => Anomaly::StaleWritePermission,
         }
     }
 }
 
 /// Returns the state after a call that was permitted, correctly or not, or `None` if its response is impossible. A
-/// stale member (`is_behind`) may also return older values.
-fn carried_out(
-    state: &State,
-    call: &Call,
-    answer: Option<&Answer>,
-    is_behind: bool,
-) -> Option<State> {
+/// stale member (`is_stale`) may also return older values.
+fn execute_permitted(
+    state: &V2State,
+    call: &V2Call,
+    answer: Option<&V2Response>,
+    is_stale: bool,
+) -> Option<V2State> {
     let mut after = state.clone();
-    let done = after.carry_out(&call.ask);
-    let is_told = match (answer, &call.ask) {
+    let done = after.execute(&call.request);
+    let is_possible = match (answer, &call.request) {
         (None, _) => done.is_some(),
-        (Some(Answer::Value(value)), V2Ask::Watch { key } | V2Ask::Get { key, .. }) => {
-            let had = state.keys.get(key);
-            let is_old = is_behind || call.ask.is_watch();
-            done.as_ref() == answer || (is_old && had.is_some_and(|had| had.contains(value)))
+        (Some(V2Response::Value(value)), V2Ask::Watch { key } | V2Ask::Get { key, .. }) => {
+            let values = state.keys.get(key);
+            let is_old = is_stale || call.request.is_watch();
+            done.as_ref() == answer
+                || (is_old && values.is_some_and(|values| values.contains(value)))
         }
-        (Some(Answer::Refused), _) => done.is_none(),
+        (Some(V2Response::Refused), _) => done.is_none(),
         _ => done.as_ref() == answer,
     };
-    is_told.then(|| {
+    is_possible.then(|| {
         if done.is_none() {
             return state.clone();
         }
-        after.remember(state, call);
+        after.record_auth_change(state, call);
         after
     })
 }

@@ -1,71 +1,71 @@
 //! Model of the users and roles of the v2 API, according to its documentation.
 
-use super::call::Call;
+use super::call::V2Call;
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A v2 role: the key patterns that it may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Role {
+pub(super) struct V2Role {
     pub(super) read: BTreeSet<Text>,
     pub(super) write: BTreeSet<Text>,
 }
 
 /// A v2 user: a password and the names of the user's roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct User {
+pub(super) struct V2User {
     pub(super) password: Text,
     pub(super) roles: BTreeSet<Text>,
 }
 
 /// Auth state of the v2 API: the enabled flag, users and roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Auth {
+pub(super) struct V2Auth {
     pub(super) enabled: bool,
-    pub(super) users: BTreeMap<Text, User>,
-    pub(super) roles: BTreeMap<Text, Role>,
+    pub(super) users: BTreeMap<Text, V2User>,
+    pub(super) roles: BTreeMap<Text, V2Role>,
 }
 
 /// Access level of a v2 caller.
-pub(super) enum Standing {
+pub(super) enum CallerAccess {
     /// Full access.
     Admin,
     /// The access that these roles grant.
     Roles(BTreeSet<Text>),
     /// No access, because the user is unknown or the password is wrong.
-    Nobody,
+    Unauthenticated,
 }
 
-impl Auth {
+impl V2Auth {
     /// Returns the access level of the call's user. A caller without a user name is a guest.
-    pub(super) fn standing(&self, call: &Call) -> Standing {
+    pub(super) fn access_of(&self, call: &V2Call) -> CallerAccess {
         if !self.enabled {
-            return Standing::Admin;
+            return CallerAccess::Admin;
         }
         if call.user.is_empty() {
-            return Standing::Roles(BTreeSet::from(["guest".into()]));
+            return CallerAccess::Roles(BTreeSet::from(["guest".into()]));
         }
         match self.users.get(&call.user) {
             Some(user) if user.password == call.password => {
                 let is_admin = call.user.as_str() == "root" || user.roles.contains("root");
                 match is_admin {
-                    true => Standing::Admin,
-                    false => Standing::Roles(user.roles.clone()),
+                    true => CallerAccess::Admin,
+                    false => CallerAccess::Roles(user.roles.clone()),
                 }
             }
-            _ => Standing::Nobody,
+            _ => CallerAccess::Unauthenticated,
         }
     }
 
     /// Returns whether an access level is sufficient for a request.
-    pub(super) fn allows(&self, standing: &Standing, ask: &V2Ask) -> bool {
-        let names = match standing {
-            Standing::Admin => return true,
-            Standing::Nobody => return false,
-            Standing::Roles(names) => names,
+    pub(super) fn allows(&self, access: &CallerAccess, request: &V2Ask) -> bool {
+        let names = match access {
+            CallerAccess::Admin => return true,
+            CallerAccess::Unauthenticated => return false,
+            CallerAccess::Roles(names) => names,
         };
-        let (key, writes) = match ask {
+        let (key, writes) = match request {
             V2Ask::Put { key, .. } => (key, true),
             V2Ask::Get { key, .. } | V2Ask::Watch { key } => (key, false),
             _ => return false,
@@ -79,15 +79,15 @@ impl Auth {
     }
 
     /// Returns whether the call's user is authorised to make it.
-    pub(super) fn permits(&self, call: &Call) -> bool {
-        self.allows(&self.standing(call), &call.ask)
+    pub(super) fn permits(&self, call: &V2Call) -> bool {
+        self.allows(&self.access_of(call), &call.request)
     }
 }
 
-impl Auth {
+impl V2Auth {
     /// Creates, changes or deletes a user. Returns `None` if the request is invalid in this state.
-    pub(super) fn change_user(&mut self, ask: &V2Ask) -> Option<()> {
-        match ask {
+    pub(super) fn change_user(&mut self, request: &V2Ask) -> Option<()> {
+        match request {
             V2Ask::User {
                 name,
                 password,
@@ -98,7 +98,7 @@ impl Auth {
                 match self.users.get_mut(name) {
                     Some(user) if roles.is_empty() => user.password = password,
                     Some(_) => return None,
-                    None => drop(self.users.insert(name.clone(), User { password, roles })),
+                    None => drop(self.users.insert(name.clone(), V2User { password, roles })),
                 }
                 Some(())
             }
@@ -117,10 +117,10 @@ impl Auth {
     }
 
     /// Creates, changes or deletes a role. Returns `None` if the request is invalid in this state.
-    pub(super) fn change_role(&mut self, ask: &V2Ask) -> Option<()> {
-        match ask {
+    pub(super) fn change_role(&mut self, request: &V2Ask) -> Option<()> {
+        match request {
             V2Ask::Role { role, read, write } => {
-                let made = Role {
+                let made = V2Role {
                     read: read.iter().cloned().collect(),
                     write: write.iter().cloned().collect(),
                 };

@@ -6,28 +6,28 @@ use std::collections::BTreeSet;
 
 /// A v2 request with its credentials.
 #[derive(PartialEq)]
-pub(super) struct Call {
+pub(super) struct V2Call {
     pub(super) user: Text,
     pub(super) password: Text,
-    pub(super) ask: V2Ask,
+    pub(super) request: V2Ask,
     /// Auth changes that completed before the call. Set only when anomalies are tolerated.
-    pub(super) seen: Option<Seen>,
+    pub(super) context: Option<CompletedChanges>,
 }
 
 /// The changes of users and roles that had completed when a call was sent.
 #[derive(PartialEq)]
-pub(super) struct Seen {
+pub(super) struct CompletedChanges {
     /// Number of the call.
     pub(super) call: u64,
     /// Changes that the call's member had answered itself, and therefore must have applied.
-    pub(super) here: BTreeSet<u64>,
+    pub(super) on_member: BTreeSet<u64>,
     /// Changes that any member had answered.
     pub(super) anywhere: BTreeSet<u64>,
 }
 
 /// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Answer {
+pub(super) enum V2Response {
     /// The request succeeded without returning a value.
     Done,
     /// The request returned this value.

@@ -5,10 +5,10 @@
 
 mod anomaly;
 mod auth;
+mod auth_history;
 mod call;
+mod diagnosis;
 mod model;
-mod naming;
-mod past;
 mod state;
 
 #[cfg(test)]
@@ -17,18 +17,18 @@ mod tests;
 use crate::linearizability::{History as Calls, Pending, check};
 use crate::record::{Event, History, Op, Outcome, V2Ask, What};
 use crate::verdict::{Verdict, VerdictKind};
-use call::{Answer, Call, Seen};
-use model::Rules;
+use call::{CompletedChanges, V2Call, V2Response};
+use model::V2Model;
 use std::collections::BTreeMap;
 
 /// The property that a wrong v2 response violates.
 const PROPERTY: &str = "P20";
 
 /// A history split into its v2 calls and all other events.
-pub(crate) struct Apart {
-    calls: Calls<Rules>,
+pub(crate) struct SplitHistory {
+    calls: Calls<V2Model>,
     /// The v2 calls, each annotated with the auth changes that its member must have known.
-    seen: Calls<Rules>,
+    calls_with_context: Calls<V2Model>,
     /// The member that each call was sent to.
     members: BTreeMap<u64, u64>,
     /// The history without the v2 calls, or `None` if it has no other calls.
@@ -36,7 +36,7 @@ pub(crate) struct Apart {
 }
 
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
-pub(crate) fn apart(history: &History) -> Option<Apart> {
+pub(crate) fn split(history: &History) -> Option<SplitHistory> {
     let is_v2 = |event: &&Event| match &event.what {
         What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
         _ => false,
@@ -46,14 +46,14 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
     let mut others = 0;
     let mut rest = Vec::with_capacity(history.events.len());
     for event in &history.events {
-        let is_own = match &event.what {
+        let is_v2_event = match &event.what {
             What::Invoke {
                 call, op, member, ..
             } if matches!(**op, Op::V2 { .. }) => members.insert(*call, *member).is_none(),
             What::Return { call, .. } => members.contains_key(call),
             _ => false,
         };
-        if !is_own {
+        if !is_v2_event {
             others += usize::from(matches!(event.what, What::Invoke { .. }));
             rest.push(event.clone());
         }
@@ -63,19 +63,19 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
         header,
         events: rest,
     };
-    Some(Apart {
+    Some(SplitHistory {
         calls: read(history, false),
-        seen: read(history, true),
+        calls_with_context: read(history, true),
         members,
         rest: (others > 0).then_some(rest),
     })
 }
 
-/// Converts the v2 calls to a linearizability history whose positions are call numbers. If `sees` is set, each call
+/// Converts the v2 calls to a linearizability history whose positions are call numbers. If `with_context` is set, each call
 /// records the auth changes that had completed before it.
-fn read(history: &History, sees: bool) -> Calls<Rules> {
+fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
-    let mut pending: BTreeMap<u64, Open> = BTreeMap::new();
+    let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
     // Completed changes of users and roles, each with the member that answered it.
     let mut changes: Vec<(u64, u64)> = Vec::new();
     for event in &history.events {
@@ -97,40 +97,42 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
                         let known = changes.iter().filter(|(_, at)| !here || at == member);
                         known.map(|(change, _)| *change).collect()
                     };
-                    let seen = sees.then(|| Seen {
+                    let context = with_context.then(|| CompletedChanges {
                         call: *call,
-                        here: known(true),
+                        on_member: known(true),
                         anywhere: known(false),
                     });
-                    let asked = Call {
+                    let request = V2Call {
                         user: user.clone(),
                         password: password.clone(),
-                        ask: ask.clone(),
-                        seen,
+                        request: ask.clone(),
+                        context,
                     };
                     calls.at(*call);
-                    let open = Open {
-                        pending: calls.invoke(client.clone(), asked),
+                    let pending_call = PendingV2Call {
+                        pending: calls.invoke(client.clone(), request),
                         member: *member,
                         is_read: ask.is_read(),
                         is_put: matches!(ask, V2Ask::Put { .. }),
                     };
-                    pending.insert(*call, open);
+                    pending.insert(*call, pending_call);
                 }
             }
             What::Return { call, outcome } => {
-                let Some(open) = pending.remove(call) else {
+                let Some(pending_call) = pending.remove(call) else {
                     continue;
                 };
                 calls.at(*call);
                 let answer = answer(outcome);
-                if answer == Some(Answer::Done) && !open.is_put {
-                    changes.push((*call, open.member));
+                if answer == Some(V2Response::Done) && !pending_call.is_put {
+                    changes.push((*call, pending_call.member));
                 }
                 match answer {
-                    Some(answer) => calls.answer(open.pending, answer),
+                    Some(answer) => calls.answer(pending_call.pending, answer),
                     // A read without a response has no effect, and neither has a request that was never sent.
-                    None if open.is_read || is_unsent(outcome) => calls.withdraw(open.pending),
+                    None if pending_call.is_read || is_unsent(outcome) => {
+                        calls.withdraw(pending_call.pending)
+                    }
                     // The call may have taken effect, or may do so later.
                     None => {}
                 }
@@ -142,7 +144,7 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
 }
 
 /// A v2 call that has not returned yet.
-struct Open {
+struct PendingV2Call {
     pending: Pending,
     member: u64,
     is_read: bool,
@@ -154,28 +156,28 @@ fn is_unsent(outcome: &Outcome) -> bool {
 }
 
 /// Converts an outcome to a v2 response. Returns `None` if the outcome reveals nothing.
-fn answer(outcome: &Outcome) -> Option<Answer> {
+fn answer(outcome: &Outcome) -> Option<V2Response> {
     match outcome {
         Outcome::Ok(reply) => match reply.kvs.first() {
-            Some(pair) => Some(Answer::Value(pair.value.clone())),
-            None => Some(Answer::Done),
+            Some(pair) => Some(V2Response::Value(pair.value.clone())),
+            None => Some(V2Response::Done),
         },
-        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(Answer::Denied),
+        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(V2Response::Denied),
         Outcome::Refused { code, .. } if code == "Unavailable" => None,
-        Outcome::Refused { .. } => Some(Answer::Refused),
+        Outcome::Refused { .. } => Some(V2Response::Refused),
         Outcome::Unknown { .. } => None,
     }
 }
 
-impl Apart {
+impl SplitHistory {
     /// Checks that the v2 calls are linearizable, and names the anomalies that explain a violation.
-    pub(crate) fn judge(&self) -> Verdict {
-        let verdict = check(&Rules::default(), &self.calls);
+    pub(crate) fn check_v2(&self) -> Verdict {
+        let verdict = check(&V2Model::default(), &self.calls);
         match verdict.kind {
             VerdictKind::Violation => {
-                let mut says = naming::named(&self.seen).join(", and ");
-                if !says.is_empty() {
-                    says += ": ";
+                let mut causes = diagnosis::diagnose(&self.calls_with_context).join(", and ");
+                if !causes.is_empty() {
+                    causes += ": ";
                 }
                 // The sentence names exactly one call: the one that cannot be placed.
                 let is_named = |(call, _): &(&u64, &u64)| {
@@ -184,12 +186,15 @@ impl Apart {
                         .contains(&format!("(call {call}) has no place"))
                 };
                 let member = self.members.iter().find(is_named);
-                let who = member.map_or_else(String::new, |(_, member)| {
+                let member_prefix = member.map_or_else(String::new, |(_, member)| {
                     format!("n{member} gave a wrong answer: ")
                 });
                 Verdict {
                     property: Some(PROPERTY.to_owned()),
-                    sentence: format!("{who}over the v2 API, {says}{}", verdict.sentence),
+                    sentence: format!(
+                        "{member_prefix}over the v2 API, {causes}{}",
+                        verdict.sentence
+                    ),
                     ..verdict
                 }
             }

@@ -1,72 +1,76 @@
 //! Sequential specification of the v2 API.
 
-use super::anomaly::Forgiven;
-use super::call::{Answer, Call};
-use super::state::State;
+use super::anomaly::ToleratedAnomalies;
+use super::call::{V2Call, V2Response};
+use super::state::V2State;
 use crate::linearizability::Model;
 use crate::record::V2Ask;
 use crate::text::Text;
-use crate::words::asked;
+use crate::words::describe_v2_request;
 use std::collections::BTreeSet;
 
 /// Linearizability model of the v2 API.
 #[derive(Default)]
-pub(super) struct Rules {
+pub(super) struct V2Model {
     /// Anomalies to accept. Empty except while the cause of a violation is diagnosed.
-    pub(super) forgiven: Forgiven,
+    pub(super) tolerated: ToleratedAnomalies,
 }
 
-impl Model for Rules {
-    type Call = Call;
-    type Answer = Answer;
-    type State = State;
+impl Model for V2Model {
+    type Call = V2Call;
+    type Answer = V2Response;
+    type State = V2State;
 
-    fn begin(&self) -> State {
-        State::default()
+    fn begin(&self) -> V2State {
+        V2State::default()
     }
 
-    fn step(&self, state: &State, call: &Call, answer: Option<&Answer>) -> Option<State> {
-        let (right, mut after) = decided(state, call);
-        if !self.forgiven.0.is_empty() {
-            if let Some(excused) = self.forgiven.excused(state, call, answer, &right) {
-                return Some(excused);
+    fn step(&self, state: &V2State, call: &V2Call, answer: Option<&V2Response>) -> Option<V2State> {
+        let (expected, mut after) = decide(state, call);
+        if !self.tolerated.0.is_empty() {
+            if let Some(tolerated_state) = self.tolerated.tolerate(state, call, answer, &expected) {
+                return Some(tolerated_state);
             }
-            after.remember(state, call);
+            after.record_auth_change(state, call);
         }
-        let is_right = match (answer, &call.ask) {
+        let is_correct = match (answer, &call.request) {
             (None, _) => true,
             // A watch may return the key's current value or any earlier one.
-            (Some(Answer::Value(value)), V2Ask::Watch { key }) => {
-                let had = state.keys.get(key);
-                right == Answer::Done && had.is_some_and(|values| values.contains(value))
+            (Some(V2Response::Value(value)), V2Ask::Watch { key }) => {
+                let values_of_key = state.keys.get(key);
+                expected == V2Response::Done
+                    && values_of_key.is_some_and(|values| values.contains(value))
             }
-            (Some(answer), _) => *answer == right,
+            (Some(answer), _) => *answer == expected,
         };
-        is_right.then_some(after)
+        is_correct.then_some(after)
     }
 
-    fn is_read(&self, call: &Call, answer: Option<&Answer>) -> bool {
-        call.ask.is_read() || matches!(answer, Some(Answer::Denied | Answer::Refused))
+    fn is_read(&self, call: &V2Call, answer: Option<&V2Response>) -> bool {
+        call.request.is_read() || matches!(answer, Some(V2Response::Denied | V2Response::Refused))
     }
 
-    fn tell(&self, call: &Call, answer: Option<&Answer>) -> String {
-        let who = match call.user.as_str() {
+    fn tell(&self, call: &V2Call, answer: Option<&V2Response>) -> String {
+        let caller = match call.user.as_str() {
             "" => "a guest".to_owned(),
             user => format!("{user} with password {}", call.password),
         };
         let answer = match answer {
             None => "outcome unknown".to_owned(),
-            Some(Answer::Done) => "done".to_owned(),
-            Some(Answer::Value(value)) => {
+            Some(V2Response::Done) => "done".to_owned(),
+            Some(V2Response::Value(value)) => {
                 format!("answered with the value `{}`", value.escape_debug())
             }
-            Some(Answer::Denied) => "denied".to_owned(),
-            Some(Answer::Refused) => "refused".to_owned(),
+            Some(V2Response::Denied) => "denied".to_owned(),
+            Some(V2Response::Refused) => "refused".to_owned(),
         };
-        format!("{} by {who}, {answer}", asked(&call.ask))
+        format!(
+            "{} by {caller}, {answer}",
+            describe_v2_request(&call.request)
+        )
     }
 
-    fn tell_state(&self, state: &State) -> String {
+    fn tell_state(&self, state: &V2State) -> String {
         let auth = &state.auth;
         let flag = if auth.enabled { "on" } else { "off" };
         let mut parts = vec![format!("auth {flag}")];
@@ -90,13 +94,13 @@ impl Model for Rules {
 }
 
 /// Returns the correct response to a call, and the state after it.
-fn decided(state: &State, call: &Call) -> (Answer, State) {
+fn decide(state: &V2State, call: &V2Call) -> (V2Response, V2State) {
     if !state.auth.permits(call) {
-        return (Answer::Denied, state.clone());
+        return (V2Response::Denied, state.clone());
     }
     let mut after = state.clone();
-    match after.carry_out(&call.ask) {
+    match after.execute(&call.request) {
         Some(answer) => (answer, after),
-        None => (Answer::Refused, state.clone()),
+        None => (V2Response::Refused, state.clone()),
     }
 }

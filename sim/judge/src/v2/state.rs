@@ -1,27 +1,27 @@
 //! State of the v2 model, and the effect of an authorised call on it.
 
-use super::auth::{Auth, Role};
-use super::call::{Answer, Call};
-use super::past::Past;
+use super::auth::{V2Auth, V2Role};
+use super::auth_history::AuthHistory;
+use super::call::{V2Call, V2Response};
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Complete state of the v2 API between two calls.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
-pub(super) struct State {
-    pub(super) auth: Auth,
+pub(super) struct V2State {
+    pub(super) auth: V2Auth,
     /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
     /// Earlier auth states that stale members may still hold. Empty unless anomalies are tolerated.
-    pub(super) past: Past,
+    pub(super) auth_history: AuthHistory,
 }
 
-impl State {
+impl V2State {
     /// Executes a request. Returns `None` if it is invalid in this state; the caller must then discard the state, which
     /// may be partly changed.
-    pub(super) fn carry_out(&mut self, ask: &V2Ask) -> Option<Answer> {
-        match ask {
+    pub(super) fn execute(&mut self, request: &V2Ask) -> Option<V2Response> {
+        match request {
             V2Ask::Put { key, value } => {
                 self.keys
                     .entry(key.clone())
@@ -30,16 +30,16 @@ impl State {
             }
             V2Ask::Get { key, .. } => {
                 let newest = self.keys.get(key)?.last()?;
-                return Some(Answer::Value(newest.clone()));
+                return Some(V2Response::Value(newest.clone()));
             }
             V2Ask::Watch { .. } => {}
             V2Ask::Enable {} => {
                 let auth = &mut self.auth;
-                let can = !auth.enabled && auth.users.contains_key("root");
-                can.then_some(())?;
+                let is_valid = !auth.enabled && auth.users.contains_key("root");
+                is_valid.then_some(())?;
                 auth.enabled = true;
                 let all = || BTreeSet::from(["/*".into()]);
-                let everything = Role {
+                let everything = V2Role {
                     read: all(),
                     write: all(),
                 };
@@ -52,21 +52,21 @@ impl State {
             V2Ask::User { .. }
             | V2Ask::UserDelete { .. }
             | V2Ask::Grant { .. }
-            | V2Ask::Revoke { .. } => self.auth.change_user(ask)?,
+            | V2Ask::Revoke { .. } => self.auth.change_user(request)?,
             V2Ask::Role { .. }
             | V2Ask::RoleDelete { .. }
             | V2Ask::Allow { .. }
-            | V2Ask::Forbid { .. } => self.auth.change_role(ask)?,
+            | V2Ask::Forbid { .. } => self.auth.change_role(request)?,
         }
-        Some(Answer::Done)
+        Some(V2Response::Done)
     }
 
     /// Records the auth state from before a call, if the call changed it.
-    pub(super) fn remember(&mut self, before: &State, call: &Call) {
-        if let Some(seen) = &call.seen
+    pub(super) fn record_auth_change(&mut self, before: &V2State, call: &V2Call) {
+        if let Some(context) = &call.context
             && self.auth != before.auth
         {
-            self.past.add(&before.auth, &self.auth, seen);
+            self.auth_history.add(&before.auth, &self.auth, context);
         }
     }
 }

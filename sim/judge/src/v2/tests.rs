@@ -1,6 +1,6 @@
 //! Tests of the v2 checker with correct histories, and with variants that have one wrong response.
 
-use super::apart;
+use super::split;
 use crate::record::{
     Event, FORMAT_VERSION, Header, History, Op, Outcome, Pair, Reply, V2Ask, What,
 };
@@ -8,23 +8,23 @@ use crate::verdict::VerdictKind;
 
 /// A test call: `user:password`, the request, and the response. The response is a value, empty for plain success,
 /// `denied` or `refused`.
-type Told = (&'static str, V2Ask, &'static str);
+type TestCall = (&'static str, V2Ask, &'static str);
 
-fn history(calls: Vec<Told>) -> History {
-    let calls = calls.into_iter().map(|told| (1, told));
+fn history(calls: Vec<TestCall>) -> History {
+    let calls = calls.into_iter().map(|response| (1, response));
     history_of(calls.collect(), (0, 0))
 }
 
 /// Builds a history from calls and the members that receive them. The call `late` returns only after the call `after`.
-fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
+fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History {
     let mut events = Vec::new();
     let mut last = None;
-    for (call, (member, (who, ask, told))) in (1..).zip(calls) {
-        let (user, password) = who.split_once(':').unwrap_or_default();
+    for (call, (member, (credentials, request, response))) in (1..).zip(calls) {
+        let (user, password) = credentials.split_once(':').unwrap_or_default();
         let op = Box::new(Op::V2 {
             user: user.into(),
             password: password.into(),
-            ask,
+            ask: request,
         });
         let token = None;
         events.push(What::Invoke {
@@ -38,7 +38,7 @@ fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
             code: code.into(),
             message: "".into(),
         };
-        let outcome = match told {
+        let outcome = match response {
             "denied" => refused("PermissionDenied"),
             "refused" => refused("FailedPrecondition"),
             "" => Outcome::Ok(Box::default()),
@@ -74,7 +74,7 @@ fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
     }
 }
 
-fn guarded() -> Vec<Told> {
+fn auth_setup() -> Vec<TestCall> {
     let user = |name: &str, roles: &[&str]| V2Ask::User {
         name: name.into(),
         password: "p1".into(),
@@ -109,44 +109,44 @@ fn get() -> V2Ask {
 }
 
 #[track_caller]
-fn check(more: Vec<Told>, kind: VerdictKind) {
-    let mut calls = guarded();
+fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
+    let mut calls = auth_setup();
     calls.extend(more);
-    let apart = apart(&history(calls)).unwrap();
-    assert!(apart.rest.is_none());
-    let verdict = apart.judge();
+    let parts = split(&history(calls)).unwrap();
+    assert!(parts.rest.is_none());
+    let verdict = parts.check_v2();
     assert_eq!(verdict.kind, kind, "{verdict}");
 }
 
 #[test]
-fn every_answer_is_right_or_names_itself() {
+fn correct_responses_pass_and_wrong_responses_are_violations() {
     let watch = || V2Ask::Watch { key: "/s".into() };
     let (right, wrong) = (VerdictKind::Ok, VerdictKind::Violation);
-    check(vec![("bob:p1", get(), "one"), ("", get(), "denied")], right);
-    check(vec![("bob:p1", get(), "two")], wrong);
-    check(vec![("bob:p2", get(), "one")], wrong);
-    check(vec![("", get(), "one")], wrong);
-    check(vec![("bob:p1", get(), "denied")], wrong);
-    check(vec![("bob:p1", revoke(), "denied")], right);
-    check(
+    assert_verdict(vec![("bob:p1", get(), "one"), ("", get(), "denied")], right);
+    assert_verdict(vec![("bob:p1", get(), "two")], wrong);
+    assert_verdict(vec![("bob:p2", get(), "one")], wrong);
+    assert_verdict(vec![("", get(), "one")], wrong);
+    assert_verdict(vec![("bob:p1", get(), "denied")], wrong);
+    assert_verdict(vec![("bob:p1", revoke(), "denied")], right);
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("bob:p1", get(), "denied")],
         right,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("bob:p1", get(), "one")],
         wrong,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("root:p1", revoke(), "refused")],
         right,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", put("two"), ""), ("bob:p1", watch(), "one")],
         right,
     );
-    check(vec![("bob:p1", watch(), "two")], wrong);
-    check(vec![("bob:p1", put("two"), "")], wrong);
-    check(
+    assert_verdict(vec![("bob:p1", watch(), "two")], wrong);
+    assert_verdict(vec![("bob:p1", put("two"), "")], wrong);
+    assert_verdict(
         vec![(
             "root:p1",
             V2Ask::UserDelete {
@@ -161,8 +161,11 @@ fn every_answer_is_right_or_names_itself() {
 /// Asserts that the calls `more`, after a setup that every member has applied, cause a violation that names the anomaly
 /// `name`. The first of these calls returns only after `before` further calls.
 #[track_caller]
-fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
-    let mut calls: Vec<(u64, Told)> = guarded().into_iter().map(|told| (1, told)).collect();
+fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
+    let mut calls: Vec<(u64, TestCall)> = auth_setup()
+        .into_iter()
+        .map(|response| (1, response))
+        .collect();
     let other = V2Ask::Put {
         key: "/u".into(),
         value: "three".into(),
@@ -183,10 +186,10 @@ fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
     } else {
         (first, first + before)
     };
-    let verdict = apart(&history_of(calls, late)).unwrap().judge();
+    let verdict = split(&history_of(calls, late)).unwrap().check_v2();
     assert_eq!(verdict.kind, VerdictKind::Violation, "{name}: {verdict}");
-    let said = format!(" gave a wrong answer: over the v2 API, {name}: ");
-    assert!(verdict.sentence.contains(&said), "{name}: {verdict}");
+    let expected = format!(" gave a wrong answer: over the v2 API, {name}: ");
+    assert!(verdict.sentence.contains(&expected), "{name}: {verdict}");
 }
 
 fn put(value: &str) -> V2Ask {
@@ -212,12 +215,12 @@ fn revoke() -> V2Ask {
     }
 }
 
-fn root(member: u64, ask: V2Ask) -> (u64, Told) {
-    (member, ("root:p1", ask, ""))
+fn root(member: u64, request: V2Ask) -> (u64, TestCall) {
+    (member, ("root:p1", request, ""))
 }
 
 #[test]
-fn a_member_that_had_not_heard_of_something_is_named() {
+fn stale_member_anomalies_are_named_in_the_verdict() {
     let watch = V2Ask::Watch { key: "/s".into() };
     let password = || V2Ask::User {
         name: "bob".into(),
@@ -225,7 +228,7 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         roles: vec![],
     };
     let old_password = "a member had not heard that the password was changed";
-    for (before, asked, name) in [
+    for (before, call, name) in [
         (
             vec![root(1, revoke())],
             ("bob:p1", get(), "one"),
@@ -267,13 +270,13 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         ),
     ] {
         let mut calls = before;
-        calls.push((3, asked));
-        check_name(calls, 0, name);
+        calls.push((3, call));
+        assert_anomaly(calls, 0, name);
     }
 }
 
 #[test]
-fn what_else_went_wrong_is_named() {
+fn stale_auth_setting_lost_change_and_torn_check_are_named() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };
@@ -288,29 +291,29 @@ fn what_else_went_wrong_is_named() {
         (3, ("", put("two"), "")),
     ];
     let unknown = "a member had not heard that authentication is on, or what guests may do";
-    check_name(switched, 0, unknown);
+    assert_anomaly(switched, 0, unknown);
     let lost = vec![
         root(1, pattern("/t", true)),
         root(2, pattern("/s*", false)),
         (2, ("bob:p1", get(), "one")),
     ];
     let name = "a change of a user or a role was overwritten by a concurrent one";
-    check_name(lost, 1, name);
+    assert_anomaly(lost, 1, name);
     let torn = vec![
         (3, ("bob:p1", other, "three")),
         root(1, revoke()),
         root(1, pattern("/u", true)),
     ];
     let name = "a check combined a user's roles and their permissions from different moments";
-    check_name(torn, 2, name);
+    assert_anomaly(torn, 2, name);
 }
 
 /// The member answered the revocation itself, so staleness cannot explain the response.
 #[test]
-fn what_nothing_explains_has_no_name() {
-    let mut calls = guarded();
+fn violation_without_a_known_cause_names_no_anomaly() {
+    let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
-    let verdict = apart(&history(calls)).unwrap().judge();
+    let verdict = split(&history(calls)).unwrap().check_v2();
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(
         verdict

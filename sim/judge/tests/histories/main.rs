@@ -65,7 +65,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories/examples")
 }
 
-fn judge(name: &str, text: &[u8]) -> (Recording, Verdict) {
+fn check_history(name: &str, text: &[u8]) -> (Recording, Verdict) {
     let recording = Recording::read(Path::new(name), text, None);
     let recording = recording.unwrap_or_else(|error| panic!("{error}"));
     let verdict = recording.judge();
@@ -73,19 +73,19 @@ fn judge(name: &str, text: &[u8]) -> (Recording, Verdict) {
 }
 
 #[test]
-fn each_example_gets_its_verdict() {
-    for (name, format, object, said) in EXAMPLES {
+fn each_example_gets_its_expected_verdict() {
+    for (name, format, object, fragment) in EXAMPLES {
         let text = std::fs::read(folder().join(name)).unwrap();
-        let (recording, verdict) = judge(name, &text);
+        let (recording, verdict) = check_history(name, &text);
         assert_eq!(
             (recording.format, recording.object),
             (format, object),
             "{name}"
         );
-        let is_right = verdict.kind == VerdictKind::Ok;
-        assert_eq!(is_right, said.is_empty(), "{name}: {}", verdict.sentence);
+        let is_ok = verdict.kind == VerdictKind::Ok;
+        assert_eq!(is_ok, fragment.is_empty(), "{name}: {}", verdict.sentence);
         assert!(
-            verdict.sentence.contains(said),
+            verdict.sentence.contains(fragment),
             "{name}: {}",
             verdict.sentence
         );
@@ -95,11 +95,11 @@ fn each_example_gets_its_verdict() {
 }
 
 /// A change that an editor or a shell may make when it saves a text.
-type Saved = fn(&str) -> String;
+type TextTransform = fn(&str) -> String;
 
 #[test]
-fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
-    let ways: [(&str, Saved); 7] = [
+fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
+    let transforms: [(&str, TextTransform); 7] = [
         ("CRLF", |text| text.replace('\n', "\r\n")),
         ("a mark before the first letter", |text| {
             format!("\u{feff}{text}")
@@ -116,11 +116,15 @@ fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
     ];
     for (name, ..) in EXAMPLES {
         let text = std::fs::read_to_string(folder().join(name)).unwrap();
-        let (_, right) = judge(name, text.as_bytes());
-        for (way, saved) in ways {
-            let (_, verdict) = judge(name, saved(&text).as_bytes());
-            assert_eq!(verdict.kind, right.kind, "{name} with {way}");
-            assert_eq!(verdict.calls.len(), right.calls.len(), "{name} with {way}");
+        let (_, original) = check_history(name, text.as_bytes());
+        for (description, transform) in transforms {
+            let (_, verdict) = check_history(name, transform(&text).as_bytes());
+            assert_eq!(verdict.kind, original.kind, "{name} with {description}");
+            assert_eq!(
+                verdict.calls.len(),
+                original.calls.len(),
+                "{name} with {description}"
+            );
         }
     }
 }
@@ -129,31 +133,31 @@ fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
 fn histories_of_other_checkers_get_their_known_verdicts() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
         // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
-        let said =
+        let notice =
             "left out: GATEHOUSE_HISTORIES names no folder with histories of other checkers\n";
-        std::io::stderr().write_all(said.as_bytes()).unwrap();
+        std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return;
     };
     let verdicts = std::fs::read_to_string(folder.join("verdicts.tsv")).unwrap();
-    let (mut wrong, mut judged) = (Vec::new(), 0);
+    let (mut wrong, mut checked) = (Vec::new(), 0);
     for line in verdicts.lines() {
-        let Some((name, right)) = line.split_once('\t') else {
+        let Some((name, is_linearizable)) = line.split_once('\t') else {
             panic!("verdicts.tsv: {line}: no tab");
         };
-        let Ok(right) = right.trim().parse::<bool>() else {
+        let Ok(is_linearizable) = is_linearizable.trim().parse::<bool>() else {
             continue; // Skip the heading row.
         };
-        let (_, verdict) = judge(name, &std::fs::read(folder.join(name)).unwrap());
-        let expected = if right {
+        let (_, verdict) = check_history(name, &std::fs::read(folder.join(name)).unwrap());
+        let expected = if is_linearizable {
             VerdictKind::Ok
         } else {
             VerdictKind::Violation
         };
-        judged += 1;
+        checked += 1;
         if verdict.kind != expected {
             wrong.push(format!("{name}: {}", verdict.sentence));
         }
     }
-    assert!(judged > 0, "verdicts.tsv names no history");
+    assert!(checked > 0, "verdicts.tsv names no history");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

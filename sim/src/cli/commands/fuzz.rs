@@ -1,39 +1,39 @@
 //! The `fuzz` command: runs plans that are generated from seeds.
 
-use super::finds::{Finds, keep};
-use super::run::Report;
-use super::{Exit, Failure};
-use crate::cli::args::{SEEDS_MAX, Session, Share};
+use super::result_handler::{FuzzResultHandler, report_run};
+use super::run::RunReporter;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::progress::say;
-use crate::cli::results_file::{PastRun, ResultsFile};
+use crate::cli::interrupt::InterruptFlag;
+use crate::cli::progress::print_stderr;
+use crate::cli::results_file::{ResultsFile, StoredRunResult};
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, Profile};
-use gatehouse_sim::run::{COMMIT, Work, run_each};
+use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-impl Session {
+impl FuzzArgs {
     /// Returns the seeds that this session runs.
-    fn share(&self) -> Result<Share, Failure> {
+    fn seed_sequence(&self) -> Result<SeedSequence, CommandError> {
         let seeds = match (self.seeds.given(), self.minutes) {
             (Some(seeds), _) => seeds,
             (None, Some(_)) => 1..=SEEDS_MAX,
             (None, None) => {
                 let problem =
                     "say which seeds (--seeds A..B or --seed N), or for how long (--minutes M)";
-                return Err(Failure::Usage(problem.to_owned()));
+                return Err(CommandError::Usage(problem.to_owned()));
             }
         };
-        Ok(Share::of(&seeds, self.shard))
+        Ok(SeedSequence::of(&seeds, self.shard))
     }
 
     /// Returns the path of this session's results file.
-    fn results(&self, args: &CheckedArgs) -> PathBuf {
+    fn results_path(&self, args: &CheckedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
         let name = format!("fuzz-{}{shard}.runs.jsonl", self.profile.name());
@@ -42,34 +42,34 @@ impl Session {
 
     /// Opens the session's results file and, with `--resume`, returns the runs already in it. Sessions with a planted
     /// bug or in reverse order have no results file.
-    fn begin<W: Write>(
+    fn open_results<W: Write>(
         &self,
-        share: Share,
+        seeds: SeedSequence,
         args: &CheckedArgs,
-        report: &mut Report<'_, W>,
-    ) -> Result<(Option<ResultsFile>, Vec<PastRun>), Failure> {
+        report: &mut RunReporter<'_, W>,
+    ) -> Result<(Option<ResultsFile>, Vec<StoredRunResult>), CommandError> {
         if !args.bugs.is_empty() || args.backwards {
             if self.resume {
                 let problem = "--resume goes on with what the server does, not with a planted bug";
-                return Err(Failure::Usage(problem.to_owned()));
+                return Err(CommandError::Usage(problem.to_owned()));
             }
             return Ok((None, Vec::new()));
         }
-        let path = self.results(args);
+        let path = self.results_path(args);
         if !self.resume {
-            let (file, older) = ResultsFile::begin(&path)?;
-            if let Some(older) = older {
+            let (file, backup) = ResultsFile::create(&path)?;
+            if let Some(backup) = backup {
                 let note = format!(
                     "the results of an earlier session are now {}",
-                    older.display()
+                    backup.display()
                 );
-                report.warn(&note, Exit::Expected);
+                report.warn(&note, ExitStatus::Expected);
             }
             return Ok((Some(file), Vec::new()));
         }
-        let (file, mut runs) = ResultsFile::go_on(&path)?;
+        let (file, mut runs) = ResultsFile::resume(&path)?;
         // The user may request fewer seeds than the earlier session ran.
-        runs.truncate(share.count);
+        runs.truncate(seeds.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
             let problem = format!(
                 "{} has the results of commit {}, and this is {}: begin anew without --resume",
@@ -77,16 +77,16 @@ impl Session {
                 other.commit().unwrap_or("unknown"),
                 COMMIT.unwrap_or("unknown")
             );
-            return Err(Failure::Usage(problem));
+            return Err(CommandError::Usage(problem));
         }
-        let mut places = runs.iter().enumerate();
-        if let Some((_, other)) = places.find(|(place, run)| run.seed != share.at(*place)) {
+        let mut indexed = runs.iter().enumerate();
+        if let Some((_, other)) = indexed.find(|(index, run)| run.seed != seeds.at(*index)) {
             let problem = format!(
                 "{} has the results of other seeds, such as {}: ask for the same seeds, or begin anew without --resume",
                 path.display(),
                 other.seed
             );
-            return Err(Failure::Usage(problem));
+            return Err(CommandError::Usage(problem));
         }
         Ok((Some(file), runs))
     }
@@ -97,54 +97,56 @@ impl Session {
 /// # Errors
 /// Returns an error if the arguments are invalid, or if stdout or the report directory cannot be written.
 pub(crate) fn execute(
-    session: &Session,
+    session: &FuzzArgs,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let share = session.share()?;
-    if share.count == 0 {
+) -> Result<ExitStatus, CommandError> {
+    let seeds = session.seed_sequence()?;
+    if seeds.count == 0 {
         // An empty shard is not an error, so a script can start all shards without counting the seeds first.
-        say("there are fewer seeds than shares, and none for this one: nothing to run");
-        return Ok(Exit::Expected);
+        print_stderr("there are fewer seeds than shares, and none for this one: nothing to run");
+        return Ok(ExitStatus::Expected);
     }
     let bugs = args.bug_runs();
-    let all = share.count.saturating_mul(bugs.len());
-    let mut report = Report::new(args, all, session.minutes, out)?;
-    report.wide = true;
-    let (results, past) = session.begin(share, args, &mut report)?;
+    let total = seeds.count.saturating_mul(bugs.len());
+    let mut report = RunReporter::new(args, total, session.minutes, out)?;
+    report.expects_full_coverage = true;
+    let (results, recorded) = session.open_results(seeds, args, &mut report)?;
     let has_results = results.is_some();
-    past.iter().for_each(|run| report.recall(&run.outline()));
-    let done = past.len();
+    recorded
+        .iter()
+        .for_each(|run| report.add_recorded_run(&run.summary()));
+    let done = recorded.len();
     let work = |number: usize| {
         let number = done + number;
-        let place = number % share.count;
-        let place = if args.backwards {
-            share.count - 1 - place
+        let index = number % seeds.count;
+        let index = if args.backwards {
+            seeds.count - 1 - index
         } else {
-            place
+            index
         };
-        piece(
+        run_spec(
             session.profile,
-            share.at(place),
-            bugs[number / share.count],
+            seeds.at(index),
+            bugs[number / seeds.count],
             args,
         )
     };
-    let interrupt = Interrupt::watch()?;
+    let interrupt = InterruptFlag::install()?;
     let start = Instant::now();
-    let is_late = || {
+    let is_timed_out = || {
         session
             .minutes
-            .is_some_and(|longest| start.elapsed() >= longest)
+            .is_some_and(|time_limit| start.elapsed() >= time_limit)
     };
-    let is_over = || is_late() || interrupt.came();
-    let mut finds = Finds::new(session, args, results, &is_over);
+    let should_stop = || is_timed_out() || interrupt.is_set();
+    let mut handler = FuzzResultHandler::new(session, args, results, &should_stop);
     let mut last = None;
     let mut failure = None;
-    run_each(all - done, work, args.jobs, |run| {
+    run_each(total - done, work, args.jobs, |run| {
         last = Some(run.seed);
-        match finds.take(&mut report, &run) {
-            Ok(()) if !is_over() => ControlFlow::Continue(()),
+        match handler.handle(&mut report, &run) {
+            Ok(()) if !should_stop() => ControlFlow::Continue(()),
             Ok(()) => ControlFlow::Break(()),
             Err(error) => {
                 failure = Some(error);
@@ -156,8 +158,8 @@ pub(crate) fn execute(
         return Err(failure);
     }
     let exit = report.finish()?;
-    if let Some(last) = last.filter(|_| interrupt.came() && has_results) {
-        say(&format!(
+    if let Some(last) = last.filter(|_| interrupt.is_set() && has_results) {
+        print_stderr(&format!(
             "ended after seed {last}; the same command with --resume goes on"
         ));
     }
@@ -168,30 +170,30 @@ pub(crate) fn execute(
 ///
 /// # Errors
 /// Returns an error if stdout or the report directory cannot be written.
-pub(crate) fn once(
+pub(crate) fn run_seed(
     profile: Profile,
     seed: u64,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
+) -> Result<ExitStatus, CommandError> {
     let bugs = args.bug_runs();
-    let mut report = Report::new(args, bugs.len(), None, out)?;
-    let mut taken = Ok(());
-    let work = |number: usize| piece(profile, seed, bugs[number], args);
+    let mut report = RunReporter::new(args, bugs.len(), None, out)?;
+    let mut reported = Ok(());
+    let work = |number: usize| run_spec(profile, seed, bugs[number], args);
     run_each(bugs.len(), work, args.jobs, |run| {
-        taken = keep(&mut report, &run, profile).map(|_| ());
-        if taken.is_ok() {
+        reported = report_run(&mut report, &run, profile).map(|_| ());
+        if reported.is_ok() {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())
         }
     });
-    taken?;
+    reported?;
     report.finish()
 }
 
-fn piece(profile: Profile, seed: u64, bug: Option<Bug>, args: &CheckedArgs) -> Work {
-    Work {
+fn run_spec(profile: Profile, seed: u64, bug: Option<Bug>, args: &CheckedArgs) -> RunSpec {
+    RunSpec {
         plan: Arc::new(fuzz::plan(profile, seed)),
         seed,
         options: args.options(bug),
@@ -205,7 +207,7 @@ mod tests {
     use clap::Parser as _;
 
     #[test]
-    fn a_share_without_seeds_is_done_at_once() {
+    fn empty_shard_succeeds_without_output() {
         let directory = tempfile::tempdir().unwrap();
         let report = directory.path().join("report");
         let line = "gatehouse-sim fuzz --seeds 1..3 --shard 4/4 --report";
@@ -218,7 +220,7 @@ mod tests {
         let mut out = Vec::new();
         assert_eq!(
             execute(&session, &checked, &mut out).unwrap(),
-            Exit::Expected
+            ExitStatus::Expected
         );
         assert!(out.is_empty());
     }

@@ -2,13 +2,13 @@
 
 pub(crate) mod bugs;
 pub(crate) mod check;
-mod finds;
 pub(crate) mod fuzz;
 pub(crate) mod replay;
 pub(crate) mod report;
+mod result_handler;
 pub(crate) mod run;
 pub(crate) mod scenarios;
-mod selected;
+mod selection;
 pub(crate) mod shrink;
 pub(crate) mod twice;
 
@@ -19,7 +19,7 @@ use std::io;
 
 /// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Exit {
+pub(crate) enum ExitStatus {
     /// Success. With a planted bug: the bug was found.
     #[default]
     Expected = 0,
@@ -35,30 +35,30 @@ pub(crate) enum Exit {
     Undecided = 5,
 }
 
-impl Exit {
+impl ExitStatus {
     /// Returns the exit status for a verdict.
-    pub(crate) fn of(kind: VerdictKind) -> Exit {
+    pub(crate) fn of(kind: VerdictKind) -> ExitStatus {
         match kind {
-            VerdictKind::Ok => Exit::Expected,
-            VerdictKind::Violation => Exit::Violation,
-            VerdictKind::Stuck => Exit::Stuck,
-            VerdictKind::Nondeterminism => Exit::Nondeterminism,
-            VerdictKind::Undecided => Exit::Undecided,
+            VerdictKind::Ok => ExitStatus::Expected,
+            VerdictKind::Violation => ExitStatus::Violation,
+            VerdictKind::Stuck => ExitStatus::Stuck,
+            VerdictKind::Nondeterminism => ExitStatus::Nondeterminism,
+            VerdictKind::Undecided => ExitStatus::Undecided,
         }
     }
 
     /// Returns the more severe of two statuses. Those that cast doubt on all other results rank highest, and
     /// `Undecided` is the mildest failure.
-    pub(crate) fn worse(self, other: Exit) -> Exit {
-        let grave = |exit: Exit| match exit {
-            Exit::Expected => 0,
-            Exit::Undecided => 1,
-            Exit::Stuck => 2,
-            Exit::Violation => 3,
-            Exit::Nondeterminism => 4,
-            Exit::Usage => 5,
+    pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
+        let severity = |exit: ExitStatus| match exit {
+            ExitStatus::Expected => 0,
+            ExitStatus::Undecided => 1,
+            ExitStatus::Stuck => 2,
+            ExitStatus::Violation => 3,
+            ExitStatus::Nondeterminism => 4,
+            ExitStatus::Usage => 5,
         };
-        if grave(other) > grave(self) {
+        if severity(other) > severity(self) {
             other
         } else {
             self
@@ -68,7 +68,7 @@ impl Exit {
 
 /// Error that prevents a command from producing a result.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum CommandError {
     /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
@@ -88,17 +88,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_graver_verdict_decides() {
-        let worst = |exits: &[Exit]| exits.iter().copied().fold(Exit::Expected, Exit::worse);
+    fn most_severe_exit_status_wins() {
+        let worst = |exits: &[ExitStatus]| {
+            exits
+                .iter()
+                .copied()
+                .fold(ExitStatus::Expected, ExitStatus::worse)
+        };
         assert_eq!(
-            worst(&[Exit::Undecided, Exit::Violation, Exit::Stuck]),
-            Exit::Violation
+            worst(&[
+                ExitStatus::Undecided,
+                ExitStatus::Violation,
+                ExitStatus::Stuck
+            ]),
+            ExitStatus::Violation
         );
         assert_eq!(
-            worst(&[Exit::Violation, Exit::Nondeterminism]),
-            Exit::Nondeterminism
+            worst(&[ExitStatus::Violation, ExitStatus::Nondeterminism]),
+            ExitStatus::Nondeterminism
         );
-        assert_eq!(worst(&[Exit::Expected, Exit::Undecided]), Exit::Undecided);
-        assert_eq!(worst(&[]), Exit::Expected);
+        assert_eq!(
+            worst(&[ExitStatus::Expected, ExitStatus::Undecided]),
+            ExitStatus::Undecided
+        );
+        assert_eq!(worst(&[]), ExitStatus::Expected);
     }
 }

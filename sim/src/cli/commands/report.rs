@@ -2,12 +2,12 @@
 //! summary and writes a page for each kind of failure. For any other directory of histories, it prints a summary and
 //! writes a page for each history.
 
-use super::{Exit, Failure};
+use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::file_error::at;
-use crate::cli::options::Format;
-use crate::cli::output::{Table, json_line};
-use crate::cli::results_file::{PastRun, ResultsFile, each_once};
+use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{ResultsTable, json_line};
+use crate::cli::results_file::{ResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
@@ -20,7 +20,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// File name suffix of fuzz results files.
-const RESULTS: &str = ".runs.jsonl";
+const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// JSON output line for one HTML page.
 #[derive(Serialize)]
@@ -40,31 +40,31 @@ struct PageLine<'p> {
 /// # Errors
 /// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
 pub(crate) fn execute(
-    what: &Path,
+    path: &Path,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    if what.is_dir() {
-        return session(what, args, out);
+) -> Result<ExitStatus, CommandError> {
+    if path.is_dir() {
+        return summarise_directory(path, args, out);
     }
-    let history = load_history(what)?;
+    let history = load_history(path)?;
     let verdict = assess(&history).verdict;
-    build(what, &history, &verdict, args, out)?;
-    Ok(Exit::Expected)
+    report_history(path, &history, &verdict, args, out)?;
+    Ok(ExitStatus::Expected)
 }
 
 /// Writes the HTML page next to the history file, and prints the verdict, the key events and the page's path.
-fn build(
+fn report_history(
     file: &Path,
     history: &History,
     verdict: &Verdict,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let page = write_page(file, history, verdict, args)?;
     let (header, story) = (&history.header, report::story(history, verdict));
     match args.format {
-        Format::Json => json_line(
+        OutputFormat::Json => json_line(
             out,
             &PageLine {
                 scenario: &header.scenario,
@@ -77,7 +77,7 @@ fn build(
                 page: &page,
             },
         )?,
-        Format::Text => {
+        OutputFormat::Text => {
             writeln!(out, "{} seed {}: {}", header.scenario, header.seed, verdict)?;
             for line in story {
                 writeln!(out, "    {line}")?;
@@ -98,17 +98,22 @@ fn write_page(
     // `shrink` and `fuzz` save the plan next to the history or among the scenarios.
     let plan = std::fs::read_to_string(file.with_extension("toml")).ok();
     let plan = plan.or_else(|| scenarios::text_of(&history.header.scenario));
-    let text = report::page_with_plan(history, verdict, &again(history, args), plan.as_deref());
-    std::fs::write(&page, text).map_err(at(&page))?;
+    let text = report::page_with_plan(
+        history,
+        verdict,
+        &replay_commands(history, args),
+        plan.as_deref(),
+    );
+    std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)
 }
 
 /// Returns the `replay` and `shrink` command lines for the run in `history`.
-fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
+fn replay_commands(history: &History, args: &CheckedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
     let bug = bug.unwrap_or_default();
-    let what = match header.scenario.strip_prefix("fuzz-") {
+    let plan_args = match header.scenario.strip_prefix("fuzz-") {
         Some(profile) if gatehouse_sim::fuzz::Profile::named(profile).is_some() => {
             format!("{} --profile {profile}", header.seed)
         }
@@ -119,100 +124,111 @@ fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
         _ => format!("PLAN.toml --seed {}", header.seed),
     };
     ["replay", "shrink"]
-        .map(|command| format!("{} {command} {what}{bug}", args.program))
+        .map(|command| format!("{} {command} {plan_args}{bug}", args.program))
         .into()
 }
 
 /// Summarises the histories in a directory that has no fuzz results, and writes a page for each.
-fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
-    let files = named(directory, ".jsonl")?;
+fn summarise_histories(
+    directory: &Path,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    let files = files_with_suffix(directory, ".jsonl")?;
     if files.is_empty() {
         let problem = format!(
             "{}: neither results of `fuzz` nor histories in it",
             directory.display()
         );
-        return Err(Failure::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
-    let mut table = Table::of_many();
-    let mut exit = Exit::Expected;
+    let mut table = ResultsTable::with_cpu_time();
+    let mut exit = ExitStatus::Expected;
     for file in files {
         let history = load_history(&file)?;
         let verdict = assess(&history).verdict;
-        if verdict.kind == VerdictKind::Ok && args.format == Format::Text {
+        if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
             // The details of a passing run are only shown on its page.
             let page = write_page(&file, &history, &verdict, args)?;
             writeln!(out, "page: {}", page.display())?;
         } else {
-            build(&file, &history, &verdict, args, out)?;
+            report_history(&file, &history, &verdict, args, out)?;
         }
         // With a planted bug, a violation is the expected result.
         if history.header.bug.is_none() {
-            exit = exit.worse(Exit::of(verdict.kind));
+            exit = exit.worse(ExitStatus::of(verdict.kind));
         }
-        table.add(&PastRun::count(&history, verdict, file).outline(), 1);
+        table.add(
+            &StoredRunResult::from_history(&history, verdict, file).summary(),
+            1,
+        );
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         table.print(out, false)?;
     }
     Ok(exit)
 }
 
 /// Summarises the fuzz results of all shards in `directory`, or its histories if it has no fuzz results.
-fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
+fn summarise_directory(
+    directory: &Path,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
     let mut runs = Vec::new();
-    for file in named(directory, RESULTS)? {
+    for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
         runs.extend(ResultsFile::read(&file)?);
     }
     if runs.is_empty() {
-        return histories(directory, args, out);
+        return summarise_histories(directory, args, out);
     }
     // The same seeds may have been run both with and without sharding.
-    each_once(&mut runs);
-    let mut table = Table::of_many();
-    let mut exit = Exit::Expected;
-    let mut alike: BTreeMap<String, Vec<&PastRun>> = BTreeMap::new();
+    deduplicate(&mut runs);
+    let mut table = ResultsTable::with_cpu_time();
+    let mut exit = ExitStatus::Expected;
+    let mut failures_by_kind: BTreeMap<String, Vec<&StoredRunResult>> = BTreeMap::new();
     for run in &runs {
-        table.add(&run.outline(), 1);
-        exit = exit.worse(Exit::of(run.verdict));
+        table.add(&run.summary(), 1);
+        exit = exit.worse(ExitStatus::of(run.verdict));
         if run.verdict != VerdictKind::Ok {
             let verdict = run.verdict();
             let kind = verdict.property.as_deref().unwrap_or_default();
             let kind = format!("{} {kind}", verdict.kind.word());
-            alike.entry(kind).or_default().push(run);
+            failures_by_kind.entry(kind).or_default().push(run);
         }
     }
-    for (kind, runs) in &alike {
-        if args.format == Format::Text {
+    for (kind, runs) in &failures_by_kind {
+        if args.format == OutputFormat::Text {
             writeln!(out, "{kind}: {} run(s), the first:", runs.len())?;
         }
-        page_of_first(directory, runs, args, out)?;
+        report_first_stored(directory, runs, args, out)?;
     }
     let missed = table.missed();
     match args.format {
-        Format::Text => table.print(out, true)?,
-        Format::Json => json_line(
+        OutputFormat::Text => table.print(out, true)?,
+        OutputFormat::Json => json_line(
             out,
             &serde_json::json!({ "runs": runs.len(), "never_seen": missed }),
         )?,
     }
     // Unreached coverage points do not indicate a server bug, only that too little was tested.
-    if !missed.is_empty() && args.format == Format::Text {
+    if !missed.is_empty() && args.format == OutputFormat::Text {
         writeln!(out, "undecided: no run reached the marks above")?;
     }
     Ok(if missed.is_empty() {
         exit
     } else {
-        exit.worse(Exit::Undecided)
+        exit.worse(ExitStatus::Undecided)
     })
 }
 
 /// Writes the page for the first of `runs` whose history is in `directory`.
-fn page_of_first(
+fn report_first_stored(
     directory: &Path,
-    runs: &[&PastRun],
+    runs: &[&StoredRunResult],
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     for run in runs {
         // Use only the file name, because the results may have been moved.
         let name = run.history.as_deref().and_then(Path::file_name);
@@ -222,17 +238,17 @@ fn page_of_first(
         else {
             continue;
         };
-        return build(&file, &load_history(&file)?, &run.verdict(), args, out);
+        return report_history(&file, &load_history(&file)?, &run.verdict(), args, out);
     }
     Ok(())
 }
 
-/// Returns the files in `directory` whose names end with `end`, sorted by name.
-fn named(directory: &Path, end: &str) -> io::Result<Vec<PathBuf>> {
+/// Returns the files in `directory` whose names end with `suffix`, sorted by name.
+fn files_with_suffix(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let file = entry?.path();
-        if file.to_string_lossy().ends_with(end) {
+        if file.to_string_lossy().ends_with(suffix) {
             files.push(file);
         }
     }

@@ -1,15 +1,15 @@
 //! The `run` command: runs scenarios on their pinned seeds or on the given seeds.
 
-use super::{Exit, Failure};
-use crate::cli::args::Seeds;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
-use crate::cli::output::{Outline, Table, explain, hash, json_run};
-use crate::cli::progress::{Progress, say};
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
+use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{COMMIT, Run, Work, run_all};
+use gatehouse_sim::run::{COMMIT, Run, RunSpec, run_all};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Loads the scenarios in `files`, or all scenarios if `files` is empty.
-pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
+pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, CommandError> {
     Ok(if files.is_empty() {
         scenarios::all()?
     } else {
@@ -26,8 +26,8 @@ pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
 }
 
 /// Returns the seeds to run for `scenario`: those on the command line, otherwise its pinned seeds, otherwise seed 1.
-pub(crate) fn seeds(asked: &Seeds, scenario: &Scenario) -> Vec<u64> {
-    match asked.given() {
+pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
+    match seed_args.given() {
         Some(range) => range.collect(),
         None if scenario.plan.seeds.is_empty() => vec![1],
         None => scenario.plan.seeds.clone(),
@@ -35,18 +35,22 @@ pub(crate) fn seeds(asked: &Seeds, scenario: &Scenario) -> Vec<u64> {
 }
 
 /// Returns every requested run, each with the file of its scenario.
-fn work(scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> Vec<(PathBuf, Work)> {
+fn run_specs(
+    scenarios: &[Scenario],
+    seed_args: &SeedArgs,
+    args: &CheckedArgs,
+) -> Vec<(PathBuf, RunSpec)> {
     let mut work = Vec::new();
     for bug in args.bug_runs() {
         let options = args.options(bug);
         for scenario in scenarios {
-            for seed in seeds(asked, scenario) {
-                let one = Work {
+            for seed in seeds(seed_args, scenario) {
+                let spec = RunSpec {
                     plan: Arc::clone(&scenario.plan),
                     seed,
                     options: options.clone(),
                 };
-                work.push((scenario.file.clone(), one));
+                work.push((scenario.file.clone(), spec));
             }
         }
     }
@@ -59,11 +63,11 @@ fn work(scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> Vec<(PathB
 /// Returns an error if a scenario cannot be loaded or the output cannot be written.
 pub(crate) fn execute(
     files: &[PathBuf],
-    asked: &Seeds,
+    seed_args: &SeedArgs,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    execute_on(&scenarios(files)?, asked, args, out)
+) -> Result<ExitStatus, CommandError> {
+    execute_on(&scenarios(files)?, seed_args, args, out)
 }
 
 /// Runs scenarios that are already loaded.
@@ -72,26 +76,26 @@ pub(crate) fn execute(
 /// Returns an error if stdout or the report directory cannot be written.
 pub(crate) fn execute_on(
     scenarios: &[Scenario],
-    asked: &Seeds,
+    seed_args: &SeedArgs,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let mut work = work(scenarios, asked, args);
+) -> Result<ExitStatus, CommandError> {
+    let mut work = run_specs(scenarios, seed_args, args);
     if args.backwards {
         work.reverse();
     }
-    let (files, work): (Vec<PathBuf>, Vec<Work>) = work.into_iter().unzip();
-    let mut report = Report::new(args, work.len(), None, out)?;
+    let (files, work): (Vec<PathBuf>, Vec<RunSpec>) = work.into_iter().unzip();
+    let mut report = RunReporter::new(args, work.len(), None, out)?;
     // A single scenario is not expected to reach every coverage point.
-    report.wide = scenarios.len() > 1;
+    report.expects_full_coverage = scenarios.len() > 1;
     let mut files = files.iter();
     let mut failure = None;
     run_all(&work, args.jobs, |run| {
         let file = files
             .next()
             .expect("one result for each piece of work, in order");
-        let again = format!("{} --seed {}", file.display(), run.seed);
-        match report.take(&run, &again) {
+        let replay_args = format!("{} --seed {}", file.display(), run.seed);
+        match report.add_run(&run, &replay_args) {
             Ok(_) => ControlFlow::Continue(()),
             Err(error) => {
                 failure = Some(error);
@@ -106,83 +110,93 @@ pub(crate) fn execute_on(
 }
 
 /// Prints and stores run results as they arrive, and summarises them at the end.
-pub(crate) struct Report<'r, W: Write> {
+pub(crate) struct RunReporter<'r, W: Write> {
     args: &'r CheckedArgs,
     out: &'r mut W,
     directory: ReportDirectory,
-    table: Table,
-    progress: Progress,
+    table: ResultsTable,
+    progress: ProgressDisplay,
     jobs: u32,
-    exit: Exit,
-    found: Vec<&'static str>,
+    exit: ExitStatus,
+    found_bugs: Vec<&'static str>,
     with_bug: bool,
     /// Whether the runs together are expected to reach every delay window and coverage point.
-    pub(crate) wide: bool,
+    pub(crate) expects_full_coverage: bool,
 }
 
-impl<'r, W: Write> Report<'r, W> {
-    /// Creates a reporter for at most `runs` runs, with the optional time limit `longest`.
+impl<'r, W: Write> RunReporter<'r, W> {
+    /// Creates a reporter for at most `runs` runs, with the optional time limit `time_limit`.
     ///
     /// # Errors
     /// Returns an error if the report directory cannot be written.
     pub(crate) fn new(
         args: &'r CheckedArgs,
         runs: usize,
-        longest: Option<Duration>,
+        time_limit: Option<Duration>,
         out: &'r mut W,
-    ) -> Result<Report<'r, W>, Failure> {
+    ) -> Result<RunReporter<'r, W>, CommandError> {
         let directory = ReportDirectory::new(args.report.clone())?;
         let jobs = u32::try_from(args.jobs.min(runs).max(1)).unwrap_or(1);
-        Ok(Report {
+        Ok(RunReporter {
             args,
             out,
             directory,
-            table: Table::default(),
-            progress: Progress::new(runs, longest, jobs, args.log.is_some()),
+            table: ResultsTable::default(),
+            progress: ProgressDisplay::new(runs, time_limit, jobs, args.log.is_some()),
             jobs,
-            exit: Exit::Expected,
-            found: Vec::new(),
+            exit: ExitStatus::Expected,
+            found_bugs: Vec::new(),
             with_bug: false,
-            wide: false,
+            expects_full_coverage: false,
         })
     }
 
-    /// Reports the next result. `again` holds the arguments with which `replay` repeats the run. Returns the path of
+    /// Reports the next result. `replay_args` holds the arguments with which `replay` repeats the run. Returns the path of
     /// the history if it was stored.
     ///
     /// # Errors
     /// Returns an error if stdout or the report directory cannot be written.
-    pub(crate) fn take(&mut self, run: &Run, again: &str) -> Result<Option<PathBuf>, Failure> {
-        let history = self.directory.offer(run)?;
+    pub(crate) fn add_run(
+        &mut self,
+        run: &Run,
+        replay_args: &str,
+    ) -> Result<Option<PathBuf>, CommandError> {
+        let history = self.directory.store_if_needed(run)?;
         if run.bug.is_some() {
             self.with_bug = true;
             if run.found_bug() {
-                self.found.extend(run.bug);
+                self.found_bugs.extend(run.bug);
             }
         } else {
-            self.exit = self.exit.worse(Exit::of(run.verdict.kind));
+            self.exit = self.exit.worse(ExitStatus::of(run.verdict.kind));
         }
-        self.table.add(&Outline::of(run), self.jobs);
+        self.table.add(&RunSummary::of(run), self.jobs);
         match self.args.format {
-            Format::Json => json_run(self.out, run, history.as_deref())?,
-            Format::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
-                self.progress.aside(|| {
-                    describe_run(self.out, run, again, history.as_deref(), self.args)?;
+            OutputFormat::Json => json_run(self.out, run, history.as_deref())?,
+            OutputFormat::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
+                self.progress.suspend(|| {
+                    describe_run(self.out, run, replay_args, history.as_deref(), self.args)?;
                     // Flush now, so that the text does not appear in the middle of the redrawn progress bar.
                     self.out.flush()
                 })?;
             }
-            Format::Text => {}
+            OutputFormat::Text => {}
         }
-        let (wide, table) = (self.wide, &self.table);
-        let note = || if wide { table.summary() } else { String::new() };
+        let (show_summary, table) = (self.expects_full_coverage, &self.table);
+        let note = || {
+            if show_summary {
+                table.summary()
+            } else {
+                String::new()
+            }
+        };
         self.progress.advance(note);
         Ok(history)
     }
 
     /// Adds a run from an earlier session to the table and the exit status.
-    pub(crate) fn recall(&mut self, run: &Outline<'_>) {
-        self.exit = self.exit.worse(Exit::of(run.verdict));
+    pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
+        self.exit = self.exit.worse(ExitStatus::of(run.verdict));
         self.table.add(run, self.jobs);
     }
 
@@ -190,9 +204,9 @@ impl<'r, W: Write> Report<'r, W> {
     ///
     /// # Errors
     /// Returns an error if stdout cannot be written.
-    pub(crate) fn tell(&mut self, text: &str) -> io::Result<()> {
-        if self.args.format == Format::Text {
-            self.progress.aside(|| {
+    pub(crate) fn print_text(&mut self, text: &str) -> io::Result<()> {
+        if self.args.format == OutputFormat::Text {
+            self.progress.suspend(|| {
                 writeln!(self.out, "{text}")?;
                 self.out.flush()
             })?;
@@ -201,19 +215,19 @@ impl<'r, W: Write> Report<'r, W> {
     }
 
     /// Prints a warning to stderr and raises the command's exit status to at least `exit`.
-    pub(crate) fn warn(&mut self, text: &str, exit: Exit) {
+    pub(crate) fn warn(&mut self, text: &str, exit: ExitStatus) {
         self.exit = self.exit.worse(exit);
-        self.progress.aside(|| say(text));
+        self.progress.suspend(|| print_stderr(text));
     }
 
     /// Prints the summary and returns the command's exit status.
     ///
     /// # Errors
     /// Returns an error if stdout cannot be written.
-    pub(crate) fn finish(self) -> Result<Exit, Failure> {
+    pub(crate) fn finish(self) -> Result<ExitStatus, CommandError> {
         self.progress.clear();
-        if self.args.format == Format::Text {
-            self.table.print(self.out, self.wide)?;
+        if self.args.format == OutputFormat::Text {
+            self.table.print(self.out, self.expects_full_coverage)?;
             writeln!(self.out, "histories: {}", self.args.report.display())?;
             if let Some(commit) = COMMIT {
                 writeln!(self.out, "commit: {commit}")?;
@@ -223,26 +237,28 @@ impl<'r, W: Write> Report<'r, W> {
             return Ok(self.exit);
         }
         // A slug that selects several variants counts as found only if every variant was found.
-        let all = self
+        let all_found = self
             .args
             .bugs
             .iter()
-            .all(|bug| self.found.contains(&bug.slug()));
-        if all && !self.found.is_empty() {
-            return Ok(Exit::Expected);
+            .all(|bug| self.found_bugs.contains(&bug.slug()));
+        if all_found && !self.found_bugs.is_empty() {
+            return Ok(ExitStatus::Expected);
         }
-        if self.args.format == Format::Text {
+        if self.args.format == OutputFormat::Text {
             let missed = self.args.bugs.iter().map(|bug| bug.slug());
-            let missed: Vec<&str> = missed.filter(|slug| !self.found.contains(slug)).collect();
+            let missed: Vec<&str> = missed
+                .filter(|slug| !self.found_bugs.contains(slug))
+                .collect();
             // The list is empty if the bug came from the plan instead of `--bug`.
-            let which = if missed.is_empty() {
+            let suffix = if missed.is_empty() {
                 String::new()
             } else {
                 format!(": {}", missed.join(", "))
             };
-            writeln!(self.out, "no run found the planted bug{which}")?;
+            writeln!(self.out, "no run found the planted bug{suffix}")?;
         }
-        Ok(Exit::Violation)
+        Ok(ExitStatus::Violation)
     }
 }
 
@@ -250,18 +266,18 @@ impl<'r, W: Write> Report<'r, W> {
 fn describe_run(
     out: &mut impl Write,
     run: &Run,
-    again: &str,
+    replay_args: &str,
     history: Option<&Path>,
     args: &CheckedArgs,
 ) -> io::Result<()> {
     writeln!(out, "{} seed {}: {}", run.scenario, run.seed, run.verdict)?;
-    explain(out, &run.verdict)?;
+    print_explanation(out, &run.verdict)?;
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();
         writeln!(
             out,
             "    trace hash {}, {} calls, {seconds:.3} s of virtual time",
-            hash(run.trace_hash),
+            format_hash(run.trace_hash),
             run.ops
         )?;
     }
@@ -272,7 +288,7 @@ fn describe_run(
     let general = if args.general { " --general" } else { "" };
     writeln!(
         out,
-        "    again: {} replay {again}{bug}{general} --verbose",
+        "    again: {} replay {replay_args}{bug}{general} --verbose",
         args.program
     )?;
     if let Some(history) = history {

@@ -1,9 +1,9 @@
 //! The `scenarios` command: lists the scenarios, or exports them as files to edit and run.
 
-use super::{Exit, Failure};
+use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::file_error::at;
-use crate::cli::options::Format;
+use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_sim::plan::scenarios;
 use serde::Serialize;
@@ -28,23 +28,23 @@ pub(crate) fn execute(
     export: Option<&Path>,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
+) -> Result<ExitStatus, CommandError> {
     match export {
-        Some(directory) => write(directory, args, out)?,
+        Some(directory) => export_to(directory, args, out)?,
         None => list(args, out)?,
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Expected)
 }
 
-fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
+fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), CommandError> {
     let scenarios = scenarios::all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.len());
     let width = names.max().unwrap_or_default();
     for scenario in &scenarios {
         let plan = &scenario.plan;
         match args.format {
-            Format::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
-            Format::Json => json_line(
+            OutputFormat::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
+            OutputFormat::Json => json_line(
                 out,
                 &ScenarioLine {
                     scenario: &plan.name,
@@ -60,25 +60,31 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
 
 /// Writes each scenario to a file of the same name. An existing file is never overwritten, because the user may have
 /// edited it.
-fn write(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
+fn export_to(
+    directory: &Path,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> Result<(), CommandError> {
     let texts = scenarios::texts()?;
-    fs::create_dir_all(directory).map_err(at(directory))?;
+    fs::create_dir_all(directory).map_err(with_path(directory))?;
     for (name, text) in texts {
         let file = directory.join(format!("{name}.toml"));
         match File::create_new(&file) {
-            Ok(mut new) => new.write_all(text.as_bytes()).map_err(at(&file))?,
+            Ok(mut new) => new.write_all(text.as_bytes()).map_err(with_path(&file))?,
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(at(&file)(error).into());
+                return Err(with_path(&file)(error).into());
             }
-            Err(_) if fs::read(&file).is_ok_and(|there| there == text.as_bytes()) => {}
+            Err(_) if fs::read(&file).is_ok_and(|existing| existing == text.as_bytes()) => {}
             Err(error) => {
-                let problem = format!("{}, and says something else", at(&file)(error));
-                return Err(Failure::Usage(problem));
+                let problem = format!("{}, and says something else", with_path(&file)(error));
+                return Err(CommandError::Usage(problem));
             }
         }
         match args.format {
-            Format::Text => writeln!(out, "{}", file.display())?,
-            Format::Json => json_line(out, &serde_json::json!({ "scenario": name, "file": file }))?,
+            OutputFormat::Text => writeln!(out, "{}", file.display())?,
+            OutputFormat::Json => {
+                json_line(out, &serde_json::json!({ "scenario": name, "file": file }))?
+            }
         }
     }
     Ok(())

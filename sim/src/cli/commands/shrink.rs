@@ -1,20 +1,20 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
-use super::selected::{Selected, selected};
-use super::{Exit, Failure};
-use crate::cli::args::Selection;
+use super::selection::{SelectedPlan, select_plan};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::PlanArgs;
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::found_plans::{self, Place};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::options::Format;
+use crate::cli::found_plans::{self, PlanDestination};
+use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use crate::cli::progress::say;
+use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz;
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{Run, run};
-use gatehouse_sim::shrink::{LONGEST, Shrunk, after, can_shrink, shrink};
+use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 /// Result of minimising a plan, which is also the command's JSON output line.
 #[derive(Serialize)]
-pub(crate) struct Stored {
+pub(crate) struct SavedPlan {
     scenario: String,
     seed: u64,
     verdict: VerdictKind,
@@ -41,29 +41,29 @@ pub(crate) struct Stored {
 }
 
 /// Outcome of an attempt to minimise a failing plan.
-pub(crate) enum Outcome {
+pub(crate) enum ShrinkOutcome {
     /// The plan was minimised and saved.
-    Stored(Stored),
+    Stored(SavedPlan),
     /// The failure did not reproduce. The original plan was saved at this path.
-    NotRepeated(PathBuf),
+    NotReproduced(PathBuf),
 }
 
-/// Minimises the plan that `what` selects.
+/// Minimises the plan that `plan_args` selects.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid, the run does not fail, or the output cannot be written.
 pub(crate) fn execute(
-    what: &Selection,
-    longest: Option<Duration>,
+    plan_args: &PlanArgs,
+    time_limit: Option<Duration>,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let (plan, seed) = match selected(what)? {
-        Selected::Scenarios(scenarios, seed) => {
+) -> Result<ExitStatus, CommandError> {
+    let (plan, seed) = match select_plan(plan_args)? {
+        SelectedPlan::Scenarios(scenarios, seed) => {
             let scenario = scenarios.first().expect("one file gives one plan");
             (Arc::clone(&scenario.plan), seed.unwrap_or(1))
         }
-        Selected::Drawn(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
+        SelectedPlan::Generated(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
     };
     let bug = match args.bugs[..] {
         [] => None,
@@ -71,7 +71,7 @@ pub(crate) fn execute(
         _ => {
             let problem =
                 "that name selects several switches, and one plan is made smaller for one of them";
-            return Err(Failure::Usage(problem.to_owned()));
+            return Err(CommandError::Usage(problem.to_owned()));
         }
     };
     let run = run(&plan, seed, &args.options(bug));
@@ -81,57 +81,58 @@ pub(crate) fn execute(
             "{} seed {seed} does not fail, so there is nothing to reduce: {verdict}",
             plan.name
         );
-        return Err(Failure::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
-    let interrupt = Interrupt::watch()?;
-    let is_late = after(longest.unwrap_or(LONGEST));
-    let stored = match store(&plan, &run, args, &|| is_late() || interrupt.came())? {
-        Outcome::Stored(stored) => stored,
-        Outcome::NotRepeated(whole) => {
-            say(&not_repeated(&run, &whole));
-            return Ok(Exit::Nondeterminism);
+    let interrupt = InterruptFlag::install()?;
+    let is_timed_out = after(time_limit.unwrap_or(LONGEST));
+    let saved = match shrink_and_save(&plan, &run, args, &|| is_timed_out() || interrupt.is_set())?
+    {
+        ShrinkOutcome::Stored(saved) => saved,
+        ShrinkOutcome::NotReproduced(plan_file) => {
+            print_stderr(&not_reproduced_message(&run, &plan_file));
+            return Ok(ExitStatus::Nondeterminism);
         }
     };
     match args.format {
-        Format::Json => json_line(out, &stored)?,
-        Format::Text => writeln!(out, "{}", stored.text(args))?,
+        OutputFormat::Json => json_line(out, &saved)?,
+        OutputFormat::Text => writeln!(out, "{}", saved.text(args))?,
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Expected)
 }
 
-/// Minimises `plan`, whose failing run is `failed`, until it is minimal or `is_over` returns true. Saves the result in
+/// Minimises `plan`, whose failing run is `failed`, until it is minimal or `should_stop` returns true. Saves the result in
 /// `scenarios/found`, or in the report directory if a planted bug was enabled or the source tree is not writable.
 ///
 /// # Errors
 /// Returns an error if the plan or its history cannot be written.
-pub(crate) fn store(
+pub(crate) fn shrink_and_save(
     plan: &Plan,
     failed: &Run,
     args: &CheckedArgs,
-    is_over: &dyn Fn() -> bool,
-) -> Result<Outcome, Failure> {
+    should_stop: &dyn Fn() -> bool,
+) -> Result<ShrinkOutcome, CommandError> {
     let start = Instant::now();
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let mut bugs = args.bugs.iter().copied();
     let bug = bugs.find(|planted| Some(planted.slug()) == failed.bug);
     let options = args.options(bug);
-    let Some(shrunk) = shrink(plan, failed.clone(), &options, args.jobs, is_over) else {
-        let whole = directory.offer_with_plan(failed, plan)?;
-        return Ok(Outcome::NotRepeated(whole));
+    let Some(shrunk) = shrink(plan, failed.clone(), &options, args.jobs, should_stop) else {
+        let plan_file = directory.store_with_plan(failed, plan)?;
+        return Ok(ShrinkOutcome::NotReproduced(plan_file));
     };
-    let Shrunk {
+    let MinimisedPlan {
         plan: mut smaller,
         mut run,
         runs,
     } = shrunk;
     smaller.why = run.verdict.to_string();
     let origin = format!("Found with seed {} of \"{}\"", failed.seed, plan.name);
-    let file = found_plans::keep(&mut smaller, &origin, &places(plan, failed, args))?;
+    let file = found_plans::save(&mut smaller, &origin, &destinations(plan, failed, args))?;
     // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
-    directory.offer(&run)?;
-    Ok(Outcome::Stored(Stored {
+    directory.store_if_needed(&run)?;
+    Ok(ShrinkOutcome::Stored(SavedPlan {
         scenario: run.scenario,
         seed: run.seed,
         verdict: run.verdict.kind,
@@ -148,12 +149,12 @@ pub(crate) fn store(
 }
 
 /// Returns the possible destinations of the minimised plan, in order of preference.
-fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
+fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
         .bug
         .map(|slug| format!("-{}", slug.replace('/', "-")));
-    let beside_history = Place {
+    let beside_history = PlanDestination {
         directory: args.report.clone(),
         name: format!("{name}{}-shrunk", bug.unwrap_or_default()),
     };
@@ -161,21 +162,21 @@ fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
         return vec![beside_history];
     }
     let directory = scenarios::directory().join("found");
-    vec![Place { directory, name }, beside_history]
+    vec![PlanDestination { directory, name }, beside_history]
 }
 
 /// Returns the message for a failure that did not reproduce. Such nondeterminism casts doubt on all other results.
-pub(crate) fn not_repeated(failed: &Run, whole: &Path) -> String {
+pub(crate) fn not_reproduced_message(failed: &Run, plan_file: &Path) -> String {
     format!(
         "{} seed {}: the failure did not repeat with the same plan and seed, which is nondeterminism; the plan stays as it \
          is: {}",
         failed.scenario,
         failed.seed,
-        whole.display()
+        plan_file.display()
     )
 }
 
-impl Stored {
+impl SavedPlan {
     /// Formats the result for text output.
     pub(crate) fn text(&self, args: &CheckedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));

@@ -2,10 +2,10 @@
 //! hashes. One process has no log and executes one run at a time. The other has the full log and executes two at a
 //! time, in reverse order.
 
-use super::{Exit, Failure};
-use crate::cli::args::Seeds;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_sim::fuzz::Profile;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Settings of one of the two child processes. They differ in everything that must not affect a run.
-struct Side {
+struct ChildConfig {
     name: &'static str,
     jobs: &'static str,
     /// Log filter. Formatting the log of every crate is the strictest test that logging has no effect on a run. The
@@ -26,14 +26,14 @@ struct Side {
     backwards: bool,
 }
 
-const SIDES: [Side; 2] = [
-    Side {
+const CHILD_CONFIGS: [ChildConfig; 2] = [
+    ChildConfig {
         name: "one job, no log",
         jobs: "1",
         log: "off",
         backwards: false,
     },
-    Side {
+    ChildConfig {
         name: "two jobs, full log, backwards",
         jobs: "2",
         log: "gatehouse=trace,trace",
@@ -43,7 +43,7 @@ const SIDES: [Side; 2] = [
 
 /// The fields of a run's JSON output line that are compared between the two processes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-struct Line {
+struct ComparedRun {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -61,11 +61,11 @@ struct Line {
 pub(crate) fn execute(
     files: &[PathBuf],
     profile: Option<Profile>,
-    asked: &Seeds,
+    seed_args: &SeedArgs,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let what: Vec<OsString> = if let Some(profile) = profile {
+) -> Result<ExitStatus, CommandError> {
+    let command_args: Vec<OsString> = if let Some(profile) = profile {
         ["fuzz", "--no-shrink", "--profile", profile.name()]
             .map(OsString::from)
             .into()
@@ -75,39 +75,39 @@ pub(crate) fn execute(
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
-    let scratch = Scratch::new()?;
-    let seeds = seed_arguments(asked);
-    let [first, second] = both(&what, &seeds, args, &scratch)?;
+    let scratch = ScratchDirectory::new()?;
+    let seeds = seed_arguments(seed_args);
+    let [first, second] = run_children(&command_args, &seeds, args, &scratch)?;
     for (one, other) in first.iter().zip(&second) {
         if one != other {
-            differing(one, other, args, out)?;
-            if args.format == Format::Text {
-                explain(one, &what, args, &scratch, out)?;
+            print_mismatch(one, other, args, out)?;
+            if args.format == OutputFormat::Text {
+                print_first_difference(one, &command_args, args, &scratch, out)?;
             }
-            return Ok(Exit::Nondeterminism);
+            return Ok(ExitStatus::Nondeterminism);
         }
-        if args.format == Format::Json {
+        if args.format == OutputFormat::Json {
             json_line(out, one)?;
         }
     }
     if first.len() != second.len() || first.is_empty() {
         let (one, other) = (first.len(), second.len());
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "one process made {one} runs and the other {other}; see `run`"
         )));
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         writeln!(
             out,
             "{} runs, each with the same trace hash in both processes",
             first.len()
         )?;
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Expected)
 }
 
-fn seed_arguments(asked: &Seeds) -> Vec<String> {
-    match asked.given() {
+fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
+    match seed_args.given() {
         Some(range) => vec![
             "--seeds".to_owned(),
             format!("{}..{}", range.start(), range.end()),
@@ -117,33 +117,33 @@ fn seed_arguments(asked: &Seeds) -> Vec<String> {
 }
 
 /// Runs both child processes concurrently and returns their results. They share nothing but the processors.
-fn both(
-    what: &[OsString],
+fn run_children(
+    command_args: &[OsString],
     seeds: &[String],
     args: &CheckedArgs,
-    scratch: &Scratch,
-) -> Result<[Vec<Line>; 2], Failure> {
+    scratch: &ScratchDirectory,
+) -> Result<[Vec<ComparedRun>; 2], CommandError> {
     let program = std::env::current_exe()?;
     let mut running = Vec::new();
-    for (number, side) in SIDES.iter().enumerate() {
+    for (number, config) in CHILD_CONFIGS.iter().enumerate() {
         let mut command = Command::new(&program);
-        command.args(what).args(seeds);
+        command.args(command_args).args(seeds);
         command.args([
             "--format",
             "json",
             "--jobs",
-            side.jobs,
+            config.jobs,
             "--log-level",
-            side.log,
+            config.log,
         ]);
-        command.arg("--report").arg(scratch.side(number));
+        command.arg("--report").arg(scratch.child_directory(number));
         if let Some(bug) = &args.bug_name {
             command.args(["--bug", bug]);
         }
         if args.general {
             command.arg("--general");
         }
-        if side.backwards {
+        if config.backwards {
             command.arg("--backwards");
         }
         command
@@ -154,39 +154,40 @@ fn both(
                 0 => Stdio::inherit(),
                 _ => Stdio::null(),
             });
-        running.push((side, command.spawn()?));
+        running.push((config, command.spawn()?));
     }
-    let mut sides = Vec::new();
-    for (side, child) in running {
+    let mut results = Vec::new();
+    for (config, child) in running {
         let output = child.wait_with_output()?;
-        if output.status.code() == Some(Exit::Usage as i32) || output.status.code().is_none() {
+        if output.status.code() == Some(ExitStatus::Usage as i32) || output.status.code().is_none()
+        {
             let problem = format!(
                 "the process with {} ended with {}",
-                side.name, output.status
+                config.name, output.status
             );
-            return Err(Failure::Usage(problem));
+            return Err(CommandError::Usage(problem));
         }
         let mut lines = parse(&output.stdout)?;
-        if side.backwards {
+        if config.backwards {
             lines.reverse();
         }
-        sides.push(lines);
+        results.push(lines);
     }
-    let [first, second] = <[Vec<Line>; 2]>::try_from(sides).expect("there are two sides");
+    let [first, second] = <[Vec<ComparedRun>; 2]>::try_from(results).expect("there are two sides");
     Ok([first, second])
 }
 
-fn parse(stdout: &[u8]) -> Result<Vec<Line>, Failure> {
+fn parse(stdout: &[u8]) -> Result<Vec<ComparedRun>, CommandError> {
     let lines = stdout
         .split(|byte| *byte == b'\n')
         .filter(|line| !line.is_empty());
-    let parsed: Result<Vec<Line>, _> = lines.map(serde_json::from_slice).collect();
-    parsed.map_err(|error| Failure::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
+    let parsed: Result<Vec<ComparedRun>, _> = lines.map(serde_json::from_slice).collect();
+    parsed.map_err(|error| CommandError::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
 }
 
 /// JSON output line for a run that differed between the two processes.
 #[derive(Serialize)]
-struct Differing<'d> {
+struct MismatchLine<'d> {
     scenario: &'d str,
     seed: u64,
     verdict: &'static str,
@@ -195,11 +196,16 @@ struct Differing<'d> {
     other_trace_hash: &'d str,
 }
 
-fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write) -> io::Result<()> {
+fn print_mismatch(
+    one: &ComparedRun,
+    other: &ComparedRun,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> io::Result<()> {
     match args.format {
-        Format::Json => json_line(
+        OutputFormat::Json => json_line(
             out,
-            &Differing {
+            &MismatchLine {
                 scenario: &one.scenario,
                 seed: one.seed,
                 verdict: "nondeterminism",
@@ -208,13 +214,13 @@ fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write)
                 other_trace_hash: &other.trace_hash,
             },
         ),
-        Format::Text => {
+        OutputFormat::Text => {
             writeln!(out, "{} seed {}: nondeterminism", one.scenario, one.seed)?;
-            for (side, line) in SIDES.iter().zip([one, other]) {
+            for (config, line) in CHILD_CONFIGS.iter().zip([one, other]) {
                 writeln!(
                     out,
                     "    {}: trace hash {}, {} calls, {} ms of virtual time, {}",
-                    side.name, line.trace_hash, line.ops, line.virtual_ms, line.verdict
+                    config.name, line.trace_hash, line.ops, line.virtual_ms, line.verdict
                 )?;
             }
             Ok(())
@@ -223,28 +229,28 @@ fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write)
 }
 
 /// Number of matching trace lines to show before the first difference.
-const CONTEXT: usize = 5;
+const CONTEXT_LINES: usize = 5;
 
 /// Repeats the differing seed on its own in both processes, and prints the first trace line that differs.
-fn explain(
-    line: &Line,
-    what: &[OsString],
+fn print_first_difference(
+    line: &ComparedRun,
+    command_args: &[OsString],
     args: &CheckedArgs,
-    scratch: &Scratch,
+    scratch: &ScratchDirectory,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let seed = [
         "--seed".to_owned(),
         line.seed.to_string(),
         "--keep-trace".to_owned(),
     ];
-    both(what, &seed, args, scratch)?;
+    run_children(command_args, &seed, args, scratch)?;
     let bug = line.bug.as_deref();
     let bug = bug
         .map(|slug| format!("-{}", slug.replace('/', "-")))
         .unwrap_or_default();
     let name = format!("{}-{}{bug}.trace", line.scenario, line.seed);
-    let read = |side| std::fs::read_to_string(scratch.side(side).join(&name));
+    let read = |side| std::fs::read_to_string(scratch.child_directory(side).join(&name));
     let (one, other) = (read(0)?, read(1)?);
     let (one, other): (Vec<&str>, Vec<&str>) = (one.lines().collect(), other.lines().collect());
     let equal = one
@@ -263,7 +269,7 @@ fn explain(
         out,
         "    made once more, alone, the traces part after {equal} lines:"
     )?;
-    for line in &one[equal.saturating_sub(CONTEXT)..equal] {
+    for line in &one[equal.saturating_sub(CONTEXT_LINES)..equal] {
         writeln!(out, "      both  {line}")?;
     }
     writeln!(out, "      one   {}", one.get(equal).unwrap_or(&"(end)"))?;
@@ -272,21 +278,21 @@ fn explain(
 }
 
 /// Temporary directory for the histories of both child processes, removed on drop.
-struct Scratch(PathBuf);
+struct ScratchDirectory(PathBuf);
 
-impl Scratch {
-    fn new() -> io::Result<Scratch> {
+impl ScratchDirectory {
+    fn new() -> io::Result<ScratchDirectory> {
         let path = std::env::temp_dir().join(format!("gatehouse-twice-{}", std::process::id()));
         std::fs::create_dir_all(&path)?;
-        Ok(Scratch(path))
+        Ok(ScratchDirectory(path))
     }
 
-    fn side(&self, number: usize) -> PathBuf {
+    fn child_directory(&self, number: usize) -> PathBuf {
         Path::new(&self.0).join(number.to_string())
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDirectory {
     fn drop(&mut self) {
         // A failure is harmless, because the directory is in the system's temporary directory.
         let _ = std::fs::remove_dir_all(&self.0);

@@ -2,8 +2,8 @@
 //! thread.
 
 use gatehouse::platform::{limit_bandwidth, set_connect_time, set_row_costs};
-use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::Plan;
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
         }
     }
     if let Some(span) = plan.cluster.row_us {
-        let mut rng = Rng::new(seed, Purpose::Processors);
+        let mut rng = Rng::new(seed, RngPurpose::Processors);
         let cost = |_| Duration::from_micros(rng.between(span.low, span.high));
         set_row_costs(addresses.iter().map(cost).collect());
     }

@@ -18,7 +18,7 @@ impl Cluster {
         self.recorder.fault(format!(
             "n{member} has power for {operations} more operations of its disk"
         ));
-        server.fused.store(true, Ordering::Relaxed);
+        server.power_cut_armed.store(true, Ordering::Relaxed);
         disk.set_fuse(Some(operations));
         disk.power_cut().await;
         let moment = if disk.has_unsynced() {
@@ -28,13 +28,15 @@ impl Cluster {
         };
         self.recorder
             .fault(format!("power of n{member} failed {moment}"));
-        self.kill_if_fuse_blew(member);
+        self.kill_if_power_was_cut(member);
     }
 
     /// Kills a member if the power cut scheduled on its disk has happened.
-    pub(super) fn kill_if_fuse_blew(&self, member: u64) {
+    pub(super) fn kill_if_power_was_cut(&self, member: u64) {
         let server = self.server(member);
-        if server.fused.swap(false, Ordering::Relaxed) && server.machine.disk().has_no_power() {
+        if server.power_cut_armed.swap(false, Ordering::Relaxed)
+            && server.machine.disk().has_no_power()
+        {
             self.kill(member);
         }
     }
@@ -55,7 +57,7 @@ impl Cluster {
     pub(crate) fn lose_disk(&self, member: u64) {
         self.kill(member);
         let server = self.server(member);
-        server.lost.store(true, Ordering::Relaxed);
+        server.out_of_service.store(true, Ordering::Relaxed);
         server.machine.disk().wipe();
         self.recorder.fault(format!(
             "n{member} has an empty disk in the place of its own"
@@ -63,7 +65,7 @@ impl Cluster {
     }
 
     /// Boots a member whose disk was wiped by [`Cluster::lose_disk`].
-    pub(crate) fn boot_blank(&self, member: u64) {
+    pub(crate) fn boot_with_empty_disk(&self, member: u64) {
         self.recorder
             .fault(format!("restart n{member}, without data"));
         self.machine(member).start();
@@ -71,33 +73,34 @@ impl Cluster {
 
     /// Makes the `next` writes or syncs on a member's disk fail, or all of them if `next` is `None`.
     pub(crate) fn fail_disk(&self, member: u64, operation: DiskOperation, next: Option<u64>) {
-        let many = next.map_or_else(|| "all".to_owned(), |next| format!("the next {next}"));
-        let which = match operation {
+        let count = next.map_or_else(|| "all".to_owned(), |next| format!("the next {next}"));
+        let kind = match operation {
             DiskOperation::Write => "writes",
             DiskOperation::Sync => "syncs",
         };
         self.recorder
-            .fault(format!("disk of n{member} fails: {which}, {many}"));
+            .fault(format!("disk of n{member} fails: {kind}, {count}"));
         self.machine(member).disk().set_failing(operation, next);
     }
 
     /// Undoes [`Cluster::fail_disk`], and reboots the member if an operation failed.
-    pub(crate) fn mend_disk(&self, member: u64, operation: DiskOperation) {
+    pub(crate) fn clear_disk_errors(&self, member: u64, operation: DiskOperation) {
         self.recorder.fault(format!("disk of n{member} mended"));
         self.machine(member).disk().set_failing(operation, Some(0));
         self.boot_if_failed(member);
     }
 
     /// Limits the free space on a member's disk to `free_bytes`.
-    pub(crate) fn fill_disk(&self, member: u64, room: u64) {
+    pub(crate) fn fill_disk(&self, member: u64, free_bytes: u64) {
         self.recorder
-            .fault(format!("disk of n{member} full but for {room} bytes"));
-        let room = usize::try_from(room).expect("a checked plan leaves a gibibyte at most");
-        self.machine(member).disk().set_room(Some(room));
+            .fault(format!("disk of n{member} full but for {free_bytes} bytes"));
+        let free_bytes =
+            usize::try_from(free_bytes).expect("a checked plan leaves a gibibyte at most");
+        self.machine(member).disk().set_room(Some(free_bytes));
     }
 
     /// Undoes [`Cluster::fill_disk`], and reboots the member if a write failed.
-    pub(crate) fn empty_disk(&self, member: u64) {
+    pub(crate) fn restore_disk_space(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} has room again"));
         self.machine(member).disk().set_room(None);
@@ -126,7 +129,7 @@ impl Cluster {
     }
 
     /// Undoes [`Cluster::slow_disk`] by restoring the normal sync latency.
-    pub(crate) fn quicken_disk(&self, member: u64) {
+    pub(crate) fn restore_disk_latency(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} as fast as before"));
         self.machine(member).disk().reset_latency();
@@ -134,8 +137,8 @@ impl Cluster {
 
     /// Whether a member takes no part in the run: its data is corrupt or lost, it was removed, or it is an unused
     /// spare.
-    pub(crate) fn is_lost(&self, member: u64) -> bool {
-        self.server(member).lost.load(Ordering::Relaxed)
+    pub(crate) fn is_out_of_service(&self, member: u64) -> bool {
+        self.server(member).out_of_service.load(Ordering::Relaxed)
     }
 
     /// Reboots a member whose disk has returned an error, even if its server has not exited yet.

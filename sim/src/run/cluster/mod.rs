@@ -4,17 +4,17 @@
 mod costs;
 mod disks;
 
-use crate::run::credentials::{signed_tokens, tls};
-use crate::run::recorder::{Hindrance, Recorder, StopReason};
-use gatehouse::config::{Comparisons, Config, Extras, Retention, V2Auth};
+use crate::run::credentials::{jwt, tls};
+use crate::run::recorder::{Outage, Recorder, StopReason};
+use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Clock, Disk, Keepalive, SimClock, SimDisk,
 };
 use gatehouse::server::{Parts, ServerError, Tls, run_with};
 use gatehouse::state::{TokenLimits, Version};
-use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, Span};
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{self, What};
 use gatehouse_madsim::{CLIENT_PORT, Condition, KEEPALIVE, Machine, settings};
 use madsim::net::NetSim;
@@ -26,15 +26,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// A member's simulated machine and its status in the run.
-struct Server {
+struct SimulatedMember {
     machine: Machine,
     /// Clock drift that the plan sets for this member, in parts per million.
     drift_ppm: i64,
     /// Whether a power cut is scheduled on the member's disk and has not been handled yet.
-    fused: AtomicBool,
+    power_cut_armed: AtomicBool,
     /// Whether the member takes no part in the run: its data is corrupt or lost (see `disks.rs`), it was removed from
     /// the cluster, or it is a spare that has not been started.
-    lost: Arc<AtomicBool>,
+    out_of_service: Arc<AtomicBool>,
     /// Whether the machine is a spare that has never been started.
     spare: AtomicBool,
     /// Installed server version, encoded by `Version::number`.
@@ -45,13 +45,13 @@ struct Server {
 pub(crate) struct Cluster {
     handle: Handle,
     net: Arc<NetSim>,
-    servers: Vec<Server>,
+    servers: Vec<SimulatedMember>,
     clients: NodeHandle,
     recorder: Recorder,
     latency: Span,
     loss: f64,
     /// Whether the members' clock errors are recorded in the history. The checker needs them only for JWTs.
-    tells_time: bool,
+    records_clocks: bool,
 }
 
 impl Cluster {
@@ -60,14 +60,14 @@ impl Cluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
-        let servers: Vec<Server> = (1..=plan.cluster.machines())
-            .map(|member| boot(&handle, plan, seed, member, recorder))
+        let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
+            .map(|member| boot_member(&handle, plan, seed, member, recorder))
             .collect();
         let spares = (1..).zip(&servers);
         for (member, spare) in spares.filter(|(member, _)| *member > plan.cluster.members) {
             spare.machine.leave_off();
-            recorder.hinder(Hindrance::Away(member));
-            spare.lost.store(true, Ordering::Relaxed);
+            recorder.start_outage(Outage::DownOrPaused(member));
+            spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
         let clients = handle
@@ -83,15 +83,15 @@ impl Cluster {
             recorder: recorder.clone(),
             latency: plan.network.latency_ms,
             loss: plan.network.loss,
-            tells_time: plan.cluster.signed_tokens.is_some(),
+            records_clocks: plan.cluster.signed_tokens.is_some(),
         };
-        (1..=cluster.size()).for_each(|member| cluster.tell_time(member));
+        (1..=cluster.size()).for_each(|member| cluster.record_clock(member));
         cluster
     }
 
     /// Records the offset and drift of a member's clock in the history, if the plan uses JWTs.
-    fn tell_time(&self, member: u64) {
-        if self.tells_time {
+    fn record_clock(&self, member: u64) {
+        if self.records_clocks {
             let (ahead_us, drift_ppm) = self.machine(member).clock().error();
             self.recorder.event(What::Clock {
                 member,
@@ -111,7 +111,7 @@ impl Cluster {
         &self.clients
     }
 
-    fn server(&self, member: u64) -> &Server {
+    fn server(&self, member: u64) -> &SimulatedMember {
         let at = member
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
@@ -130,7 +130,7 @@ impl Cluster {
             return;
         }
         self.recorder.fault(format!("kill n{member}"));
-        self.recorder.hinder(Hindrance::Away(member));
+        self.recorder.start_outage(Outage::DownOrPaused(member));
         machine.cut_power();
     }
 
@@ -138,22 +138,22 @@ impl Cluster {
     /// service.
     pub(crate) fn restart(&self, member: u64) {
         let machine = self.machine(member);
-        if self.is_lost(member) {
+        if self.is_out_of_service(member) {
             return;
         }
         if machine.condition() != Condition::Down {
-            self.recorder.hinder(Hindrance::Away(member));
+            self.recorder.start_outage(Outage::DownOrPaused(member));
             machine.cut_power();
         }
         self.recorder.fault(format!("restart n{member}"));
-        self.recorder.free(Hindrance::Away(member));
+        self.recorder.end_outage(Outage::DownOrPaused(member));
         machine.start();
     }
 
     /// Installs a server version on a member, unless a newer one is installed. The version takes effect at the next
     /// boot.
     pub(crate) fn upgrade(&self, member: u64, version: &str) {
-        let version = installed(version);
+        let version = parse_version(version);
         self.recorder
             .fault(format!("install version {version} at n{member}"));
         let installed = &self.server(member).version;
@@ -161,29 +161,29 @@ impl Cluster {
     }
 
     /// Starts a spare machine for the first time. Does nothing if the machine is not an unused spare.
-    pub(crate) fn enlist(&self, spare: u64) {
+    pub(crate) fn start_spare(&self, spare: u64) {
         let server = self.server(spare);
         if server.spare.swap(false, Ordering::Relaxed) {
-            server.lost.store(false, Ordering::Relaxed);
+            server.out_of_service.store(false, Ordering::Relaxed);
             self.restart(spare);
         }
     }
 
     /// Whether a member must serve clients after healing, that is, whether it is a voter and not out of service.
-    pub(crate) fn owes_service(&self, member: u64) -> bool {
-        !self.is_lost(member) && self.recorder.votes(member)
+    pub(crate) fn must_serve(&self, member: u64) -> bool {
+        !self.is_out_of_service(member) && self.recorder.is_voter(member)
     }
 
     /// Whether a member is a learner that must catch up after healing.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
-        !self.is_lost(member) && self.recorder.is_learner(member)
+        !self.is_out_of_service(member) && self.recorder.is_learner(member)
     }
 
     /// Pauses a member's process if it is running.
     pub(crate) fn pause(&self, member: u64) {
         if self.machine(member).pause() {
             self.recorder.fault(format!("pause n{member}"));
-            self.recorder.hinder(Hindrance::Away(member));
+            self.recorder.start_outage(Outage::DownOrPaused(member));
         }
     }
 
@@ -191,35 +191,35 @@ impl Cluster {
     pub(crate) fn resume(&self, member: u64) {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
-            self.recorder.free(Hindrance::Away(member));
+            self.recorder.end_outage(Outage::DownOrPaused(member));
         }
     }
 
     /// Disconnects a member from all peers and clients.
     pub(crate) fn isolate(&self, member: u64) {
         self.recorder.fault(format!("isolate n{member}"));
-        self.recorder.hinder(Hindrance::Isolated(member));
+        self.recorder.start_outage(Outage::Isolated(member));
         self.net.clog_node(self.machine(member).node());
     }
 
     /// Reconnects a member that was isolated.
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
-        self.recorder.free(Hindrance::Isolated(member));
+        self.recorder.end_outage(Outage::Isolated(member));
         self.net.unclog_node(self.machine(member).node());
     }
 
     /// Blocks all traffic from member `from` to member `to`. No history event is written, because the caller records
     /// one event for the whole partition.
-    pub(crate) fn cut(&self, from: u64, to: u64) {
-        self.recorder.hinder(Hindrance::Cut(from, to));
+    pub(crate) fn cut_link(&self, from: u64, to: u64) {
+        self.recorder.start_outage(Outage::LinkCut(from, to));
         self.net
             .clog_link(self.machine(from).node(), self.machine(to).node());
     }
 
     /// Unblocks traffic from member `from` to member `to`.
-    pub(crate) fn join(&self, from: u64, to: u64) {
-        self.recorder.free(Hindrance::Cut(from, to));
+    pub(crate) fn restore_link(&self, from: u64, to: u64) {
+        self.recorder.end_outage(Outage::LinkCut(from, to));
         self.net
             .unclog_link(self.machine(from).node(), self.machine(to).node());
     }
@@ -228,7 +228,7 @@ impl Cluster {
     pub(crate) fn set_latency(&self, latency: Option<Span>) {
         let latency = latency.unwrap_or(self.latency);
         self.net
-            .update_config(|config| config.send_latency = travel(latency));
+            .update_config(|config| config.send_latency = latency_range(latency));
     }
 
     /// Sets the packet loss rate of the network. `None` restores the plan's rate.
@@ -240,8 +240,8 @@ impl Cluster {
 
     /// Stops dropping, duplicating and delaying individual raft messages.
     #[expect(clippy::unused_self, reason = "it is the cluster's own traffic")]
-    pub(crate) fn deliver_all(&self) {
-        gatehouse::mail::decide(None);
+    pub(crate) fn clear_message_faults(&self) {
+        gatehouse::message_hooks::decide(None);
     }
 
     /// Sets the drift of a member's clock, in parts per million. `None` restores the plan's drift.
@@ -250,15 +250,15 @@ impl Cluster {
         self.recorder
             .fault(format!("clock of n{member} runs {drift_ppm} ppm fast"));
         self.machine(member).clock().set_drift_ppm(drift_ppm);
-        self.tell_time(member);
+        self.record_clock(member);
     }
 
     /// Sets the offset of a member's wall clock from the true time.
-    pub(crate) fn set_time_of_day(&self, member: u64, offset_ms: i64) {
+    pub(crate) fn set_clock_offset(&self, member: u64, offset_ms: i64) {
         self.recorder
             .fault(format!("clock of n{member} is {offset_ms} ms ahead"));
         self.machine(member).clock().set_offset_ms(offset_ms);
-        self.tell_time(member);
+        self.record_clock(member);
     }
 
     /// Undoes all faults: restores the network, clocks and disks to the plan's settings, and starts or resumes every
@@ -267,29 +267,29 @@ impl Cluster {
         let members = 1..=self.size();
         for member in members.clone() {
             self.net.unclog_node(self.machine(member).node());
-            self.recorder.free(Hindrance::Isolated(member));
+            self.recorder.end_outage(Outage::Isolated(member));
             for other in members.clone() {
-                self.join(member, other);
+                self.restore_link(member, other);
             }
         }
         self.set_latency(None);
         self.set_loss(None);
-        self.deliver_all();
+        self.clear_message_faults();
         for server in &self.servers {
             let clock = server.machine.clock();
             clock.set_drift_ppm(server.drift_ppm);
             clock.set_offset_ms(0);
         }
         for member in members {
-            self.tell_time(member);
+            self.record_clock(member);
             self.resume(member);
-            if self.recorder.votes(member) {
+            if self.recorder.is_voter(member) {
                 // The quorum may need a spare that was added as a voter but has not been started yet.
-                self.enlist(member);
+                self.start_spare(member);
             }
             self.boot_if_failed(member);
             self.machine(member).disk().heal();
-            self.kill_if_fuse_blew(member);
+            self.kill_if_power_was_cut(member);
             if self.machine(member).condition() == Condition::Down {
                 self.restart(member);
             }
@@ -298,7 +298,7 @@ impl Cluster {
 
     /// Shuts down all machines and wipes their disks, to free their memory. madsim leaks machines that refer to each
     /// other, so a long series of runs would otherwise exhaust memory.
-    pub(crate) async fn switch_off(&self) {
+    pub(crate) async fn shut_down(&self) {
         for server in &self.servers {
             server.machine.cut_power();
         }
@@ -314,7 +314,7 @@ impl Cluster {
     ///
     /// Disk contents are excluded, because redb marks unused pages only in builds with debug assertions, and all builds
     /// must produce the same hash. The hashes recorded by the liveness check cover the contents of the stores.
-    pub(crate) fn facts(&self) -> Vec<u64> {
+    pub(crate) fn io_counters(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
             [counters.writes, counters.syncs, counters.bytes]
@@ -324,64 +324,70 @@ impl Cluster {
 }
 
 /// Converts an inclusive span of milliseconds to the half-open range that the network and disk simulators take.
-pub(crate) fn travel(span: Span) -> std::ops::Range<Duration> {
+pub(crate) fn latency_range(span: Span) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
 
 fn new_disk(plan: &Plan, seed: u64, member: u64) -> SimDisk {
-    let disk = SimDisk::new(Rng::new(seed, Purpose::Disk(member)).draw());
+    let disk = SimDisk::new(Rng::new(seed, RngPurpose::Disk(member)).draw());
     if let Some(span) = plan.cluster.sync_ms {
-        disk.set_base_latency(travel(span));
+        disk.set_base_latency(latency_range(span));
     }
     disk
 }
 
-fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorder) -> Server {
+fn boot_member(
+    handle: &Handle,
+    plan: &Plan,
+    seed: u64,
+    member: u64,
+    recorder: &Recorder,
+) -> SimulatedMember {
     let disk = new_disk(plan, seed, member);
     let clock = SimClock::new();
     let drifts = plan.cluster.drift_ppm.iter().copied();
-    let drift_ppm = (1..).zip(drifts).find(|(named, _)| *named == member);
+    let drift_ppm = (1..).zip(drifts).find(|(number, _)| *number == member);
     let drift_ppm = drift_ppm.map_or(0, |(_, drift)| drift);
     clock.set_drift_ppm(drift_ppm);
     let (config, extras) = (config(plan, member), extras(plan));
     let versions = plan.cluster.versions.iter();
-    let mut versions = (1..).zip(versions).filter(|(named, _)| *named == member);
+    let mut versions = (1..).zip(versions).filter(|(number, _)| *number == member);
     let version = versions
         .next()
-        .map_or(Version::CURRENT, |(_, version)| installed(version));
+        .map_or(Version::CURRENT, |(_, version)| parse_version(version));
     let version = Arc::new(AtomicU32::new(version.number()));
-    let runs = Arc::clone(&version);
-    let signed = plan.cluster.signed_tokens.clone();
-    let secured = plan.cluster.tls;
+    let boot_version = Arc::clone(&version);
+    let jwt_config = plan.cluster.signed_tokens.clone();
+    let uses_tls = plan.cluster.tls;
     let recorder = recorder.clone();
-    let boots = disk.clone();
-    let lost = Arc::new(AtomicBool::new(false));
-    let loses = Arc::clone(&lost);
+    let boot_disk = disk.clone();
+    let out_of_service = Arc::new(AtomicBool::new(false));
+    let boot_out_of_service = Arc::clone(&out_of_service);
     // `init` runs at every boot. The simulated clock survives a reboot, but the member gets a new `Clock` on top of it.
     let boot_clock = clock.clone();
     let init = move || {
-        let (disk, clock) = (boots.clone(), boot_clock.clone());
-        let (observer, signed) = (recorder.observer(member), signed.clone());
+        let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
+        let (observer, jwt_config) = (recorder.observer(member), jwt_config.clone());
         let parts = move || Parts {
             disk: Disk::simulated(disk.clone()),
             clock: Clock::simulated(clock.clone()),
             observer: Arc::clone(&observer),
-            jwt: signed
+            jwt: jwt_config
                 .as_ref()
-                .map(|signed| signed_tokens::of_member(signed, member)),
-            tls: if secured {
-                tls::of_member()
+                .map(|jwt_config| jwt::for_member(jwt_config, member)),
+            tls: if uses_tls {
+                tls::for_member()
             } else {
                 Tls::default()
             },
         };
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
-        extras.age.version = Version::from_number(runs.load(Ordering::Relaxed));
+        extras.age.version = Version::from_number(boot_version.load(Ordering::Relaxed));
         if extras.age.version == Version::OLDEST {
             // The oldest version has no v2 API.
             extras.http.v2 = None;
         }
-        let (disk, lost) = (boots.clone(), Arc::clone(&loses));
+        let (disk, out_of_service) = (boot_disk.clone(), Arc::clone(&boot_out_of_service));
         async move {
             // Members are never shut down gracefully. The sender must stay alive for as long as the member runs.
             let (_stop, stopped) = watch::channel(false);
@@ -389,25 +395,25 @@ fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorde
                 let (config, extras) = (config.clone(), extras.clone());
                 run_with(config, extras, parts(), stopped.clone(), None)
             };
-            let mut ended = run().await;
+            let mut result = run().await;
             // Joining fails while the peers are unreachable or do not know this member yet. Retry, as an operator
             // would.
             while matches!(
-                &ended,
+                &result,
                 Err(ServerError::Member(MemberError::CannotJoin { .. }))
-            ) && !lost.load(Ordering::Relaxed)
+            ) && !out_of_service.load(Ordering::Relaxed)
             {
-                ended = run().await;
+                result = run().await;
             }
-            report(member, ended, &disk, &lost, &recorder);
+            record_exit(member, result, &disk, &out_of_service, &recorder);
         }
     };
-    let place = (format!("n{member}"), address(member));
-    Server {
-        machine: Machine::boot(handle, place, (disk, clock), init),
+    let name_and_address = (format!("n{member}"), address(member));
+    SimulatedMember {
+        machine: Machine::boot(handle, name_and_address, (disk, clock), init),
         drift_ppm,
-        fused: AtomicBool::new(false),
-        lost,
+        power_cut_armed: AtomicBool::new(false),
+        out_of_service,
         spare: AtomicBool::new(false),
         version,
     }
@@ -415,24 +421,24 @@ fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorde
 
 /// Records that a member's server exited on its own. The exit counts as a failure of the run unless the member was
 /// removed, could not join, or was hit by an injected disk fault.
-fn report(
+fn record_exit(
     member: u64,
-    ended: Result<(), ServerError>,
+    result: Result<(), ServerError>,
     disk: &SimDisk,
-    lost: &AtomicBool,
+    out_of_service: &AtomicBool,
     recorder: &Recorder,
 ) {
-    recorder.hinder(Hindrance::Away(member));
-    if matches!(ended, Err(ServerError::Member(MemberError::Removed))) {
-        lost.store(true, Ordering::Relaxed);
+    recorder.start_outage(Outage::DownOrPaused(member));
+    if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
+        out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} has left the cluster"));
         return;
     }
-    if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &ended {
+    if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &result {
         recorder.fault(format!("n{member} stays away: {refused}"));
         return;
     }
-    let (stop, cause) = match ended {
+    let (stop, cause) = match result {
         Ok(()) => (StopReason::Other, "it ended without being asked".to_owned()),
         Err(error) => (StopReason::of(&error), error.to_string()),
     };
@@ -440,12 +446,12 @@ fn report(
         // A real process would have died silently with the power. The task that cut the power is about to record the
         // fault.
     } else if disk.is_rotten() && stop != StopReason::Other {
-        lost.store(true, Ordering::Relaxed);
+        out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
     } else if disk.has_failed() && stop == StopReason::Disk {
         recorder.fault(format!("n{member} stopped for its disk: {cause}"));
     } else {
-        recorder.stopped(member, stop, cause);
+        recorder.unexpected_stop(member, stop, cause);
     }
 }
 
@@ -454,7 +460,7 @@ fn address(member: u64) -> IpAddr {
     [10, 0, 0, last].into()
 }
 
-fn installed(version: &str) -> Version {
+fn parse_version(version: &str) -> Version {
     version.parse().expect("a checked plan names versions")
 }
 
@@ -468,8 +474,8 @@ fn retention(planned: record::Retention) -> Retention {
     }
 }
 
-fn extras(plan: &Plan) -> Extras {
-    let mut extras = Extras::default();
+fn extras(plan: &Plan) -> ExtraConfig {
+    let mut extras = ExtraConfig::default();
     extras.http.v2 = Some(V2Auth::Apply);
     extras.age.beside_others = !plan.cluster.versions.is_empty();
     if let Some(planned) = plan.cluster.retention {
@@ -479,12 +485,12 @@ fn extras(plan: &Plan) -> Extras {
 }
 
 fn config(plan: &Plan, member: u64) -> Config {
-    let created: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
+    let initial_members: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
     // Peers recognise a member that has lost its data by its advertised client URL. Only plans with a disk loss need
     // one.
-    let loses = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
-    let known = plan.faults.iter().any(loses);
-    let url = known.then(|| format!("http://{}:2379", address(member)));
+    let is_disk_loss = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
+    let has_disk_loss = plan.faults.iter().any(is_disk_loss);
+    let url = has_disk_loss.then(|| format!("http://{}:2379", address(member)));
     Config {
         advertise_client: url.into_iter().collect(),
         heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
@@ -497,11 +503,11 @@ fn config(plan: &Plan, member: u64) -> Config {
         certificate_names: plan.cluster.tls,
         snapshot_count: plan.cluster.snapshot_count,
         snapshot_part_bytes: plan.cluster.snapshot_part_bytes,
-        comparisons: Comparisons {
+        comparisons: CorruptionCheckConfig {
             at_start: plan.cluster.compare_at_start,
             every: Duration::from_millis(plan.cluster.compare_ms),
         },
-        ..settings((member, address(member)), &created)
+        ..settings((member, address(member)), &initial_members)
     }
 }
 

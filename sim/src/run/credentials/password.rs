@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_depends_on_its_id_alone() {
+    fn password_depends_only_on_its_id() {
         assert_eq!(password("old"), password("old"));
         assert_ne!(password("old"), password("new"));
         assert!(password("old").starts_with(PASSWORD_MARKER));

@@ -1,24 +1,24 @@
 //! Drops, delays or duplicates individual raft messages. Link faults cannot do this, because a connection delivers data
 //! at most once and in order.
 
-use gatehouse::mail::{Fate, decide};
-use gatehouse_clients::chance::{Purpose, Rng};
-use gatehouse_clients::plan::MessageFates;
+use gatehouse::message_hooks::{MessageFate, decide};
+use gatehouse_clients::plan::MessageFaultRates;
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::time::Duration;
 
 /// Starts dropping, duplicating and delaying raft messages at the given rates.
-pub(super) fn begin(fates: MessageFates, seed: u64) {
-    let mut rng = Rng::new(seed, Purpose::Messages);
+pub(super) fn begin(rates: MessageFaultRates, seed: u64) {
+    let mut rng = Rng::new(seed, RngPurpose::Messages);
     decide(Some(Box::new(move |_, _| {
-        let later = Duration::from_millis(rng.between(fates.ms.low, fates.ms.high));
-        if rng.chance(fates.lost) {
-            Fate::Lost
-        } else if rng.chance(fates.twice) {
-            Fate::Twice(later)
-        } else if rng.chance(fates.late) {
-            Fate::Late(later)
+        let delay = Duration::from_millis(rng.between(rates.ms.low, rates.ms.high));
+        if rng.chance(rates.lost) {
+            MessageFate::Lost
+        } else if rng.chance(rates.twice) {
+            MessageFate::Twice(delay)
+        } else if rng.chance(rates.late) {
+            MessageFate::Late(delay)
         } else {
-            Fate::Sent
+            MessageFate::Sent
         }
     })));
 }

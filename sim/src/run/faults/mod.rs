@@ -2,104 +2,123 @@
 //! own RNG for its target and timing. Its effects are recorded in the history.
 
 mod disk;
-mod lasting;
+mod duration;
 mod messages;
 
 use crate::run::cluster::Cluster;
-use crate::run::world::World;
-use gatehouse_clients::chance::{Purpose, Rng};
-use gatehouse_clients::plan::{Direction, Fault, FaultKind, Members, MessageFates, Span};
-use lasting::{on_member, waited};
+use crate::run::context::RunContext;
+use duration::{wait_for_end, with_member_fault};
+use gatehouse_clients::plan::{
+    Direction, Fault, FaultKind, MemberSelector, MessageFaultRates, Span,
+};
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 /// Interval at which a fault that waits for an election polls for a new leader, in milliseconds.
-const LOOK_MS: u64 = 5;
+const LEADER_POLL_MS: u64 = 5;
 
 /// Maximum number of election timeouts that a partition waits for the isolated member's peers to elect a leader.
-const ELECTIONS_MAX: u64 = 20;
+const ELECTION_TIMEOUTS_MAX: u64 = 20;
 
 /// Time for which a slow link is open between two blocked periods, in milliseconds. It is long enough to flush the
 /// queued messages.
-const OPEN_MS: Span = Span { low: 1, high: 10 };
+const LINK_OPEN_MS: Span = Span { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
 /// `Cluster::heal`.
-pub(crate) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
-    let mut rng = Rng::new(world.seed, Purpose::Faults);
+pub(crate) fn start(context: &Arc<RunContext>) -> Vec<JoinHandle<()>> {
+    let mut rng = Rng::new(context.seed, RngPurpose::Faults);
     // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
-    let seeds: Vec<u64> = world.plan.faults.iter().map(|_| rng.draw()).collect();
+    let seeds: Vec<u64> = context.plan.faults.iter().map(|_| rng.draw()).collect();
     let faults = seeds.into_iter().enumerate();
     faults
-        .map(|(number, seed)| tokio::spawn(fault(Arc::clone(world), number, seed)))
+        .map(|(number, seed)| tokio::spawn(run_fault(Arc::clone(context), number, seed)))
         .collect()
 }
 
-async fn fault(world: Arc<World>, number: usize, seed: u64) {
-    let fault = &world.plan.faults[number];
-    let mut rng = Rng::new(seed, Purpose::Faults);
-    let (at, lasts) = (
-        draw(&mut rng, fault.when.at_ms),
-        fault.when.for_ms.map(|span| draw(&mut rng, span)),
+async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64) {
+    let fault = &context.plan.faults[number];
+    let mut rng = Rng::new(seed, RngPurpose::Faults);
+    let (at, duration) = (
+        random_duration(&mut rng, fault.when.at_ms),
+        fault
+            .when
+            .for_ms
+            .map(|span| random_duration(&mut rng, span)),
     );
     if let Some(label) = &fault.when.wait_for_start {
-        world.labels.wait_sent(label).await;
+        context.labels.wait_sent(label).await;
     }
     if let Some(label) = &fault.when.wait_for {
-        world.labels.wait_returned(label).await;
+        context.labels.wait_returned(label).await;
     }
     sleep(at).await;
-    strike(&world, fault, lasts, &mut rng).await;
+    inject(&context, fault, duration, &mut rng).await;
 }
 
-fn draw(rng: &mut Rng, span: Span) -> Duration {
+fn random_duration(rng: &mut Rng, span: Span) -> Duration {
     Duration::from_millis(rng.between(span.low, span.high))
 }
 
 /// Injects `fault`, waits for `duration`, then undoes the fault. Without a duration, the fault stays in effect.
-async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut Rng) {
-    let cluster = &world.cluster;
-    let mut who = |members: &Members| match members {
+async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>, rng: &mut Rng) {
+    let cluster = &context.cluster;
+    let mut pick_member = |members: &MemberSelector| match members {
         // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
-        Members::Rotate(list) => *rng.pick(list).expect("a checked plan has no empty list"),
-        members => world.choose(members, &mut 0, rng),
+        MemberSelector::Rotate(list) => *rng.pick(list).expect("a checked plan has no empty list"),
+        members => context.choose(members, &mut 0, rng),
     };
     match &fault.kind {
         FaultKind::Kill { member } => {
-            on_member(cluster, who(member), lasts, Cluster::kill, Cluster::restart).await;
+            with_member_fault(
+                cluster,
+                pick_member(member),
+                duration,
+                Cluster::kill,
+                Cluster::restart,
+            )
+            .await;
         }
         FaultKind::Restart { member, version } => {
-            let member = who(member);
+            let member = pick_member(member);
             if let Some(version) = version {
                 cluster.upgrade(member, version);
             }
             cluster.restart(member);
         }
-        FaultKind::Join { member } => cluster.enlist(*member),
+        FaultKind::Join { member } => cluster.start_spare(*member),
         FaultKind::Pause { member } => {
-            on_member(cluster, who(member), lasts, Cluster::pause, Cluster::resume).await;
-        }
-        FaultKind::Resume { member } => cluster.resume(who(member)),
-        FaultKind::Isolate { member } => {
-            on_member(
+            with_member_fault(
                 cluster,
-                who(member),
-                lasts,
+                pick_member(member),
+                duration,
+                Cluster::pause,
+                Cluster::resume,
+            )
+            .await;
+        }
+        FaultKind::Resume { member } => cluster.resume(pick_member(member)),
+        FaultKind::Isolate { member } => {
+            with_member_fault(
+                cluster,
+                pick_member(member),
+                duration,
                 Cluster::isolate,
                 Cluster::rejoin,
             )
             .await;
         }
         FaultKind::CutOff { member, direction } => {
-            let member = who(member);
+            let member = pick_member(member);
             let peers = peers(cluster, member);
-            partition(world, &peers, &[member], *direction, lasts).await;
+            partition(context, &peers, &[member], *direction, duration).await;
         }
-        FaultKind::CutPeers { member } => cut_peers(world, who(member), lasts).await,
+        FaultKind::CutPeers { member } => cut_peers(context, pick_member(member), duration).await,
         FaultKind::Partition { a, b, direction } => {
-            partition(world, a, b, *direction, lasts).await;
+            partition(context, a, b, *direction, duration).await;
         }
         FaultKind::SlowLink {
             a,
@@ -108,20 +127,20 @@ async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut
             direction,
         } => {
             let links = links(a, b, *direction).collect();
-            slow_link(world, links, *ms, lasts, describe(a, b, *direction)).await;
+            slow_link(context, links, *ms, duration, describe(a, b, *direction)).await;
         }
-        FaultKind::Latency { ms } => latency(world, *ms, lasts).await,
-        FaultKind::Loss { rate } => loss(world, *rate, lasts).await,
-        FaultKind::Messages { fates } => single_messages(world, *fates, lasts, rng).await,
+        FaultKind::Latency { ms } => latency(context, *ms, duration).await,
+        FaultKind::Loss { rate } => loss(context, *rate, duration).await,
+        FaultKind::Messages { fates } => message_faults(context, *fates, duration, rng).await,
         FaultKind::ClockDrift { member, ppm } => {
             let begin = |cluster: &Cluster, member| cluster.set_drift(member, Some(*ppm));
             let end = |cluster: &Cluster, member| cluster.set_drift(member, None);
-            on_member(cluster, who(member), lasts, begin, end).await;
+            with_member_fault(cluster, pick_member(member), duration, begin, end).await;
         }
         FaultKind::ClockJump { member, ms } => {
-            let begin = |cluster: &Cluster, member| cluster.set_time_of_day(member, *ms);
-            let end = |cluster: &Cluster, member| cluster.set_time_of_day(member, 0);
-            on_member(cluster, who(member), lasts, begin, end).await;
+            let begin = |cluster: &Cluster, member| cluster.set_clock_offset(member, *ms);
+            let end = |cluster: &Cluster, member| cluster.set_clock_offset(member, 0);
+            with_member_fault(cluster, pick_member(member), duration, begin, end).await;
         }
         FaultKind::PowerCut { member, .. }
         | FaultKind::DiskRot { member, .. }
@@ -130,77 +149,79 @@ async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut
         | FaultKind::DiskFull { member, .. }
         | FaultKind::DiskStall { member }
         | FaultKind::DiskSlow { member, .. } => {
-            let member = who(member);
-            disk::strike(cluster, &fault.kind, member, lasts, rng).await;
+            let member = pick_member(member);
+            disk::inject(cluster, &fault.kind, member, duration, rng).await;
         }
-        FaultKind::Heal {} => heal(world),
+        FaultKind::Heal {} => heal(context),
     }
 }
 
-fn heal(world: &World) {
-    world.recorder.fault("heal");
-    world.cluster.heal();
+fn heal(context: &RunContext) {
+    context.recorder.fault("heal");
+    context.cluster.heal();
 }
 
-async fn latency(world: &World, ms: Span, lasts: Option<Duration>) {
-    world
+async fn latency(context: &RunContext, ms: Span, duration: Option<Duration>) {
+    context
         .recorder
         .fault(format!("latency {} to {} ms", ms.low, ms.high));
-    world.cluster.set_latency(Some(ms));
-    if waited(lasts).await {
-        world.recorder.fault("latency as before");
-        world.cluster.set_latency(None);
+    context.cluster.set_latency(Some(ms));
+    if wait_for_end(duration).await {
+        context.recorder.fault("latency as before");
+        context.cluster.set_latency(None);
     }
 }
 
-async fn loss(world: &World, rate: f64, lasts: Option<Duration>) {
-    world.recorder.fault(format!("lose {rate} of all messages"));
-    world.cluster.set_loss(Some(rate));
-    if waited(lasts).await {
-        world.recorder.fault("loss as before");
-        world.cluster.set_loss(None);
+async fn loss(context: &RunContext, rate: f64, duration: Option<Duration>) {
+    context
+        .recorder
+        .fault(format!("lose {rate} of all messages"));
+    context.cluster.set_loss(Some(rate));
+    if wait_for_end(duration).await {
+        context.recorder.fault("loss as before");
+        context.cluster.set_loss(None);
     }
 }
 
-async fn single_messages(
-    world: &World,
-    fates: MessageFates,
-    lasts: Option<Duration>,
+async fn message_faults(
+    context: &RunContext,
+    rates: MessageFaultRates,
+    duration: Option<Duration>,
     rng: &mut Rng,
 ) {
-    let MessageFates {
+    let MessageFaultRates {
         lost,
         twice,
         late,
         ms,
-    } = fates;
-    world.recorder.fault(format!(
+    } = rates;
+    context.recorder.fault(format!(
         "garble messages: {lost} lost, {twice} twice, {late} late, by {} to {} ms",
         ms.low, ms.high
     ));
-    messages::begin(fates, rng.draw());
-    if waited(lasts).await {
-        world.recorder.fault("messages as before");
-        world.cluster.deliver_all();
+    messages::begin(rates, rng.draw());
+    if wait_for_end(duration).await {
+        context.recorder.fault("messages as before");
+        context.cluster.clear_message_faults();
     }
 }
 
 async fn partition(
-    world: &World,
+    context: &RunContext,
     a: &[u64],
     b: &[u64],
     direction: Direction,
-    lasts: Option<Duration>,
+    duration: Option<Duration>,
 ) {
-    world
+    context
         .recorder
         .fault(format!("cut {}", describe(a, b, direction)));
-    links(a, b, direction).for_each(|(from, to)| world.cluster.cut(from, to));
-    if waited(lasts).await {
-        world
+    links(a, b, direction).for_each(|(from, to)| context.cluster.cut_link(from, to));
+    if wait_for_end(duration).await {
+        context
             .recorder
             .fault(format!("join {}", describe(a, b, direction)));
-        links(a, b, direction).for_each(|(from, to)| world.cluster.join(from, to));
+        links(a, b, direction).for_each(|(from, to)| context.cluster.restore_link(from, to));
     }
 }
 
@@ -215,21 +236,23 @@ fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
 /// conflict. If it heals long after, the peers have written as many entries as the partitioned member holds, so no
 /// stale entry remains beyond the new ones. The wait for a leader is bounded, because other faults may prevent an
 /// election.
-async fn cut_peers(world: &World, member: u64, lasts: Option<Duration>) {
-    let peers = peers(&world.cluster, member);
-    let what = describe(&[member], &peers, Direction::Both);
-    world.recorder.fault(format!("cut {what}"));
-    links(&[member], &peers, Direction::Both).for_each(|(from, to)| world.cluster.cut(from, to));
-    let patience = Duration::from_millis(world.plan.cluster.election_ms * ELECTIONS_MAX);
+async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
+    let peers = peers(&context.cluster, member);
+    let description = describe(&[member], &peers, Direction::Both);
+    context.recorder.fault(format!("cut {description}"));
+    links(&[member], &peers, Direction::Both)
+        .for_each(|(from, to)| context.cluster.cut_link(from, to));
+    let timeout = Duration::from_millis(context.plan.cluster.election_ms * ELECTION_TIMEOUTS_MAX);
     let start = tokio::time::Instant::now();
-    let leads = |world: &World| world.recorder.leader();
-    while leads(world).is_none_or(|leader| leader == member) && start.elapsed() < patience {
-        sleep(Duration::from_millis(LOOK_MS)).await;
+    let current_leader = |context: &RunContext| context.recorder.leader();
+    while current_leader(context).is_none_or(|leader| leader == member) && start.elapsed() < timeout
+    {
+        sleep(Duration::from_millis(LEADER_POLL_MS)).await;
     }
-    if waited(lasts).await {
-        world.recorder.fault(format!("join {what}"));
+    if wait_for_end(duration).await {
+        context.recorder.fault(format!("join {description}"));
         links(&[member], &peers, Direction::Both)
-            .for_each(|(from, to)| world.cluster.join(from, to));
+            .for_each(|(from, to)| context.cluster.restore_link(from, to));
     }
 }
 
@@ -238,29 +261,31 @@ async fn cut_peers(world: &World, member: u64, lasts: Option<Duration>) {
 /// madsim has a single latency for all links, so each link is repeatedly blocked for `ms` and then opened briefly.
 /// Message order is preserved, as it must be on one connection.
 async fn slow_link(
-    world: &World,
+    context: &RunContext,
     links: Vec<(u64, u64)>,
     ms: Span,
-    lasts: Option<Duration>,
-    what: String,
+    duration: Option<Duration>,
+    description: String,
 ) {
-    let mut rng = Rng::new(world.seed, Purpose::Links);
-    world.recorder.fault(format!(
-        "slow {what}, bursts of {} to {} ms",
+    let mut rng = Rng::new(context.seed, RngPurpose::Links);
+    context.recorder.fault(format!(
+        "slow {description}, bursts of {} to {} ms",
         ms.low, ms.high
     ));
     let start = tokio::time::Instant::now();
-    while lasts.is_none_or(|lasts| start.elapsed() < lasts) {
+    while duration.is_none_or(|duration| start.elapsed() < duration) {
         links
             .iter()
-            .for_each(|(from, to)| world.cluster.cut(*from, *to));
-        sleep(draw(&mut rng, ms)).await;
+            .for_each(|(from, to)| context.cluster.cut_link(*from, *to));
+        sleep(random_duration(&mut rng, ms)).await;
         links
             .iter()
-            .for_each(|(from, to)| world.cluster.join(*from, *to));
-        sleep(draw(&mut rng, OPEN_MS)).await;
+            .for_each(|(from, to)| context.cluster.restore_link(*from, *to));
+        sleep(random_duration(&mut rng, LINK_OPEN_MS)).await;
     }
-    world.recorder.fault(format!("as fast as before: {what}"));
+    context
+        .recorder
+        .fault(format!("as fast as before: {description}"));
 }
 
 fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
@@ -291,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_cuts_the_links_it_says() {
+    fn partition_covers_the_links_in_the_given_direction() {
         let both: Vec<_> = links(&[1], &[2, 3], Direction::Both).collect();
         assert_eq!(both, [(1, 2), (2, 1), (1, 3), (3, 1)]);
         let one_way: Vec<_> = links(&[1, 2], &[3], Direction::OneWay).collect();

@@ -13,7 +13,7 @@ pub(crate) fn peer_url(machine: u64) -> String {
 /// Tracks the raft id and the role of each machine. An initial member's id is its machine number; a member added later
 /// has a random id.
 #[derive(Default)]
-pub(super) struct Members {
+pub(super) struct MembershipTracker {
     /// Machine numbers, keyed by raft id.
     machines: BTreeMap<u64, u64>,
     /// Raft ids of the learners.
@@ -22,7 +22,7 @@ pub(super) struct Members {
     removed: BTreeSet<u64>,
 }
 
-impl Members {
+impl MembershipTracker {
     /// Returns the number of the machine with this raft id.
     pub(super) fn machine(&self, id: u64) -> Option<u64> {
         self.machines.get(&id).copied()
@@ -36,9 +36,9 @@ impl Members {
     }
 
     /// Whether a machine is a voting member.
-    pub(super) fn votes(&self, machine: u64) -> bool {
-        let is_voteless = |id| self.learners.contains(&id) || self.removed.contains(&id);
-        self.id_of(machine).is_some_and(|id| !is_voteless(id))
+    pub(super) fn is_voter(&self, machine: u64) -> bool {
+        let is_non_voter = |id| self.learners.contains(&id) || self.removed.contains(&id);
+        self.id_of(machine).is_some_and(|id| !is_non_voter(id))
     }
 
     /// Whether a machine is a learner that has not been removed.

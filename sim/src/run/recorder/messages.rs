@@ -2,11 +2,11 @@
 //! recording them does not affect the run.
 //!
 //! Arrival is observed directly, but loss can be inferred only at the end of the run. A loss is attributed to the first
-//! outage that the message encountered. A connection survives an outage for up to [`PATIENCE`], so a message sent
+//! outage that the message encountered. A connection survives an outage for up to [`CONNECTION_TIMEOUT`], so a message sent
 //! shortly before the outage can be lost with the connection.
 
-use super::members::Members;
-use gatehouse::mail::{Fate, Letter};
+use super::members::MembershipTracker;
+use gatehouse::message_hooks::{MessageFate, MessageInfo};
 use gatehouse::node::PEER_KEEPALIVE;
 use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,76 +21,79 @@ const MESSAGES_MAX: usize = 500_000;
 const GROUPS_PER_EVENT: usize = 500;
 
 /// Time without traffic after which both ends close a peer connection.
-const PATIENCE: Duration = PEER_KEEPALIVE
+const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
     .interval
     .saturating_add(PEER_KEEPALIVE.timeout);
 
 /// A condition that prevents the delivery of raft messages. Members are identified by machine number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Hindrance {
+pub(crate) enum Outage {
     /// The link from the first member to the second is blocked.
-    Cut(u64, u64),
+    LinkCut(u64, u64),
     /// All traffic to and from the member is blocked.
     Isolated(u64),
     /// The member is down or paused.
-    Away(u64),
+    DownOrPaused(u64),
 }
 
 /// Log of the raft messages of a run and of the outages that may have prevented their delivery.
 #[derive(Default)]
-pub(super) struct Messages {
-    sent: VecDeque<Sent>,
+pub(super) struct MessageLog {
+    sent: VecDeque<SentMessage>,
     /// Number of old messages evicted from `sent`.
-    left_out: u64,
+    evicted: u64,
     /// Start and end times of each outage in microseconds, in chronological order. The last interval may still be open.
-    hindrances: BTreeMap<Hindrance, Vec<(u64, Option<u64>)>>,
+    outages: BTreeMap<Outage, Vec<(u64, Option<u64>)>>,
 }
 
-struct Sent {
+struct SentMessage {
     at_us: u64,
     arrived_us: Option<u64>,
     /// Whether a message fault dropped the message before it reached a connection.
-    is_lost: bool,
-    letter: Letter,
+    is_dropped: bool,
+    info: MessageInfo,
 }
 
-impl Messages {
+impl MessageLog {
     /// Records that a member sends a raft message, and returns the message's sequence number.
-    pub(super) fn sent(&mut self, at_us: u64, letter: Letter, fate: Fate) -> u64 {
+    pub(super) fn sent(&mut self, at_us: u64, info: MessageInfo, fate: MessageFate) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
             self.sent.pop_front();
-            self.left_out += 1;
+            self.evicted += 1;
         }
-        self.sent.push_back(Sent {
+        self.sent.push_back(SentMessage {
             at_us,
             arrived_us: None,
-            is_lost: fate == Fate::Lost,
-            letter,
+            is_dropped: fate == MessageFate::Lost,
+            info,
         });
-        self.left_out + self.sent.len() as u64 - 1
+        self.evicted + self.sent.len() as u64 - 1
     }
 
     /// Records that the raft message with this sequence number has arrived.
     pub(super) fn arrived(&mut self, at_us: u64, number: u64) {
-        let place = number.checked_sub(self.left_out);
-        let place = place.and_then(|place| usize::try_from(place).ok());
-        if let Some(sent) = place.and_then(|place| self.sent.get_mut(place)) {
+        let index = number.checked_sub(self.evicted);
+        let index = index.and_then(|index| usize::try_from(index).ok());
+        if let Some(sent) = index.and_then(|index| self.sent.get_mut(index)) {
             // For a duplicated message, only the first arrival counts.
             sent.arrived_us.get_or_insert(at_us);
         }
     }
 
     /// Records the start of an outage, unless the outage is already active.
-    pub(super) fn hinder(&mut self, at_us: u64, what: Hindrance) {
-        let times = self.hindrances.entry(what).or_default();
+    pub(super) fn start_outage(&mut self, at_us: u64, outage: Outage) {
+        let times = self.outages.entry(outage).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
             times.push((at_us, None));
         }
     }
 
     /// Records the end of an outage, if the outage is active.
-    pub(super) fn free(&mut self, at_us: u64, what: Hindrance) {
-        let last = self.hindrances.get_mut(&what).and_then(|it| it.last_mut());
+    pub(super) fn end_outage(&mut self, at_us: u64, outage: Outage) {
+        let last = self
+            .outages
+            .get_mut(&outage)
+            .and_then(|times| times.last_mut());
         if let Some((_, end)) = last {
             end.get_or_insert(at_us);
         }
@@ -98,35 +101,35 @@ impl Messages {
 
     /// Converts the message log to history events. There is always at least one event, which shows that messages were
     /// recorded.
-    pub(super) fn tell(&self, end_us: u64, members: &Members) -> Vec<What> {
+    pub(super) fn to_events(&self, end_us: u64, members: &MembershipTracker) -> Vec<What> {
         let mut groups: Vec<record::Messages> = Vec::new();
-        let mut known = BTreeMap::new();
+        let mut group_indexes = BTreeMap::new();
         for sent in &self.sent {
-            let letter = &sent.letter;
+            let info = &sent.info;
             // Omit delivered heartbeat responses: they carry no information and are half of a fault-free cluster's
             // traffic.
-            if letter.kind == "heartbeat-resp" && sent.arrived_us.is_some() {
+            if info.kind == "heartbeat-resp" && sent.arrived_us.is_some() {
                 continue;
             }
             // A node that never joined the cluster has no member number in the history.
-            let machines = (members.machine(letter.from), members.machine(letter.to));
+            let machines = (members.machine(info.from), members.machine(info.to));
             let (Some(from), Some(to)) = machines else {
                 continue;
             };
-            let group = *known.entry(letter).or_insert_with(|| {
+            let group = *group_indexes.entry(info).or_insert_with(|| {
                 groups.push(record::Messages {
                     from,
                     to,
-                    kind: letter.kind.into(),
-                    term: letter.term,
-                    index: letter.index,
-                    entries: letter.entries,
-                    commit: letter.commit,
+                    kind: info.kind.into(),
+                    term: info.term,
+                    index: info.index,
+                    entries: info.entries,
+                    commit: info.commit,
                     sent: Vec::new(),
                 });
                 groups.len() - 1
             });
-            let end = self.end(sent, (from, to), end_us);
+            let end = self.delivery_outcome(sent, (from, to), end_us);
             groups[group].sent.push((sent.at_us / 1000, end));
         }
         let mut events = Vec::new();
@@ -138,40 +141,45 @@ impl Messages {
         events
     }
 
-    fn end(&self, sent: &Sent, (from, to): (u64, u64), end_us: u64) -> MessageEnd {
+    fn delivery_outcome(
+        &self,
+        sent: &SentMessage,
+        (from, to): (u64, u64),
+        end_us: u64,
+    ) -> MessageEnd {
         if let Some(arrived) = sent.arrived_us {
             return MessageEnd::Arrived(arrived / 1000);
         }
-        if sent.is_lost {
+        if sent.is_dropped {
             return MessageEnd::Lost("message loss".into());
         }
-        let patience = u64::try_from(PATIENCE.as_micros()).expect("a few seconds");
-        let given_up = sent.at_us + patience;
+        let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros()).expect("a few seconds");
+        let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
-            (Hindrance::Cut(from, to), "partition"),
-            (Hindrance::Cut(to, from), "partition"),
-            (Hindrance::Isolated(from), "partition"),
-            (Hindrance::Isolated(to), "partition"),
-            (Hindrance::Away(to), "receiver away"),
-            (Hindrance::Away(from), "sender stopped"),
+            (Outage::LinkCut(from, to), "partition"),
+            (Outage::LinkCut(to, from), "partition"),
+            (Outage::Isolated(from), "partition"),
+            (Outage::Isolated(to), "partition"),
+            (Outage::DownOrPaused(to), "receiver away"),
+            (Outage::DownOrPaused(from), "sender stopped"),
         ];
-        let met = reasons.iter().filter_map(|(what, reason)| {
-            let since = self.since(*what, sent.at_us)?;
-            (since <= given_up).then_some((since, *reason))
+        let encountered = reasons.iter().filter_map(|(outage, reason)| {
+            let since = self.first_active_time(*outage, sent.at_us)?;
+            (since <= closed_at_us).then_some((since, *reason))
         });
-        match met.min_by_key(|(since, _)| *since) {
+        match encountered.min_by_key(|(since, _)| *since) {
             Some((_, reason)) => MessageEnd::Lost(reason.into()),
-            None if given_up > end_us => MessageEnd::Open,
+            None if closed_at_us > end_us => MessageEnd::Open,
             // After an outage, two members need some time to reconnect.
             None => MessageEnd::Lost("no connection".into()),
         }
     }
 
     /// Returns the earliest time at or after `at_us` at which the outage is active, if there is one.
-    fn since(&self, what: Hindrance, at_us: u64) -> Option<u64> {
-        let times = self.hindrances.get(&what)?;
-        let over = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
-        times.get(over).map(|(begin, _)| at_us.max(*begin))
+    fn first_active_time(&self, outage: Outage, at_us: u64) -> Option<u64> {
+        let times = self.outages.get(&outage)?;
+        let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
+        times.get(ended).map(|(begin, _)| at_us.max(*begin))
     }
 }
 
@@ -179,8 +187,8 @@ impl Messages {
 mod tests {
     use super::*;
 
-    fn letter(from: u64, to: u64) -> Letter {
-        Letter {
+    fn append_message(from: u64, to: u64) -> MessageInfo {
+        MessageInfo {
             from,
             to,
             kind: "app",
@@ -192,54 +200,55 @@ mod tests {
     }
 
     /// Returns the outcome of an undelivered message from n1 to n2, sent 5 s into a 60 s run with the given outages.
-    fn lost(hindrances: &[(Hindrance, u64, u64)]) -> MessageEnd {
-        let mut messages = Messages::default();
-        for (what, begin, end) in hindrances {
-            messages.hinder(*begin, *what);
-            messages.free(*end, *what);
+    fn undelivered_outcome(outages: &[(Outage, u64, u64)]) -> MessageEnd {
+        let mut messages = MessageLog::default();
+        for (outage, begin, end) in outages {
+            messages.start_outage(*begin, *outage);
+            messages.end_outage(*end, *outage);
         }
-        messages.sent(5_000_000, letter(1, 2), Fate::Sent);
-        messages.end(&messages.sent[0], (1, 2), 60_000_000)
+        messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        messages.delivery_outcome(&messages.sent[0], (1, 2), 60_000_000)
     }
 
     /// Test case: outages with their start and end times, and the expected reason for the loss.
-    type Row = (&'static [(Hindrance, u64, u64)], &'static str);
+    type LossCase = (&'static [(Outage, u64, u64)], &'static str);
 
     #[test]
-    fn a_loss_has_the_first_reason_that_the_message_met() {
-        use Hindrance::{Away, Cut, Isolated};
-        let rows: &[Row] = &[
+    fn lost_message_is_attributed_to_the_first_outage_it_encountered() {
+        use Outage::{DownOrPaused, Isolated, LinkCut};
+        let rows: &[LossCase] = &[
             (&[], "no connection"),
-            (&[(Cut(1, 2), 4_000_000, 6_000_000)], "partition"),
-            (&[(Cut(2, 1), 4_000_000, 6_000_000)], "partition"),
+            (&[(LinkCut(1, 2), 4_000_000, 6_000_000)], "partition"),
+            (&[(LinkCut(2, 1), 4_000_000, 6_000_000)], "partition"),
             (&[(Isolated(2), 4_000_000, 6_000_000)], "partition"),
             // The link was cut while the message was in flight.
-            (&[(Cut(1, 2), 6_400_000, 9_000_000)], "partition"),
-            (&[(Cut(1, 2), 6_600_000, 9_000_000)], "no connection"),
+            (&[(LinkCut(1, 2), 6_400_000, 9_000_000)], "partition"),
+            (&[(LinkCut(1, 2), 6_600_000, 9_000_000)], "no connection"),
             // The outage had already ended, or affected other members.
-            (&[(Cut(1, 2), 3_000_000, 4_000_000)], "no connection"),
-            (&[(Cut(1, 3), 4_000_000, 6_000_000)], "no connection"),
-            (&[(Away(2), 4_000_000, 6_000_000)], "receiver away"),
-            (&[(Away(1), 5_000_001, 6_000_000)], "sender stopped"),
+            (&[(LinkCut(1, 2), 3_000_000, 4_000_000)], "no connection"),
+            (&[(LinkCut(1, 3), 4_000_000, 6_000_000)], "no connection"),
+            (&[(DownOrPaused(2), 4_000_000, 6_000_000)], "receiver away"),
+            (&[(DownOrPaused(1), 5_000_001, 6_000_000)], "sender stopped"),
             (
                 &[
-                    (Away(2), 5_200_000, 6_000_000),
-                    (Cut(1, 2), 5_100_000, 6_000_000),
+                    (DownOrPaused(2), 5_200_000, 6_000_000),
+                    (LinkCut(1, 2), 5_100_000, 6_000_000),
                 ],
                 "partition",
             ),
         ];
-        for (hindrances, reason) in rows {
+        for (outages, reason) in rows {
             let expected = MessageEnd::Lost((*reason).into());
-            assert_eq!(lost(hindrances), expected, "{hindrances:?}");
+            assert_eq!(undelivered_outcome(outages), expected, "{outages:?}");
         }
     }
 
     #[test]
-    fn what_the_end_of_the_run_overtakes_is_not_lost() {
-        let mut messages = Messages::default();
-        let number = messages.sent(5_000_000, letter(1, 2), Fate::Sent);
-        let end = |messages: &Messages| messages.end(&messages.sent[0], (1, 2), 5_100_000);
+    fn message_in_flight_at_the_end_of_the_run_is_not_reported_lost() {
+        let mut messages = MessageLog::default();
+        let number = messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        let end =
+            |messages: &MessageLog| messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000);
         assert_eq!(end(&messages), MessageEnd::Open);
         messages.arrived(5_003_000, number);
         messages.arrived(5_009_000, number);
@@ -247,11 +256,11 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_messages_are_kept() {
-        let mut messages = Messages::default();
+    fn message_log_evicts_the_oldest_message_when_full() {
+        let mut messages = MessageLog::default();
         let mut last = 0;
         for at_us in 0..=MESSAGES_MAX as u64 {
-            last = messages.sent(at_us, letter(1, 2), Fate::Sent);
+            last = messages.sent(at_us, append_message(1, 2), MessageFate::Sent);
         }
         messages.arrived(MESSAGES_MAX as u64, 0);
         messages.arrived(MESSAGES_MAX as u64 + 5, last);

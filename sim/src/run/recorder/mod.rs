@@ -2,31 +2,31 @@
 //! recorder also feeds the trace hash and tracks the current leader. It never waits or uses an RNG, because recording
 //! must not affect the run.
 
+mod lock_steps;
 mod members;
 mod messages;
-mod steps;
 mod stop_reason;
 mod trace;
 mod votes;
 
 pub(crate) use members::peer_url;
-pub(crate) use messages::Hindrance;
+pub(crate) use messages::Outage;
 pub(crate) use stop_reason::StopReason;
 
-use gatehouse::mail::{self, Fate, Letter, Onlooker};
-use gatehouse::observer::{Observed, Observer};
+use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
+use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, Caller, Command, Identity, Meta, Response, TokenKey};
 use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
-use members::Members;
-use messages::Messages;
+use members::MembershipTracker;
+use messages::MessageLog;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use trace::Trace;
-use votes::Votes;
+use trace::TraceHasher;
+use votes::VoteTracker;
 
 /// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
 ///
@@ -38,15 +38,15 @@ const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
 /// Handle for recording the events of one run. Clones share the same record.
 #[derive(Clone, Default)]
-pub(crate) struct Recorder(Arc<Mutex<Record>>);
+pub(crate) struct Recorder(Arc<Mutex<RecordedRun>>);
 
 /// Data recorded during a run. It outlives the simulation, so that a run that panics still has a history.
 #[derive(Default)]
-pub(crate) struct Record {
+pub(crate) struct RecordedRun {
     /// Events of the history, in order.
     pub(crate) events: Vec<Event>,
     /// Running trace hash of the run.
-    pub(crate) trace: Trace,
+    pub(crate) trace: TraceHasher,
     /// Number of calls so far, which is also the number of the latest call.
     pub(crate) calls: u64,
     /// Virtual time of the last event.
@@ -54,61 +54,61 @@ pub(crate) struct Record {
     /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
     /// Call number and message for each step whose outcome differed from the scenario's expectation.
-    pub(crate) unmet: Vec<(u64, String)>,
+    pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
-    pub(crate) stopped: Vec<(u64, StopReason, String)>,
+    pub(crate) unexpected_stops: Vec<(u64, StopReason, String)>,
     /// Raft votes cast by the members.
-    pub(crate) votes: Votes,
+    pub(crate) votes: VoteTracker,
     /// Client name and token of each lock or election call, keyed by call number. A member executes such a call as
     /// several steps.
-    asked: BTreeMap<u64, (Text, Option<u64>)>,
+    lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     /// Current cluster membership.
-    members: Members,
+    members: MembershipTracker,
     /// Raft messages between members, or `None` if they are not recorded.
-    messages: Option<Messages>,
+    messages: Option<MessageLog>,
     /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
 }
 
 impl Recorder {
-    fn record(&self) -> MutexGuard<'_, Record> {
+    fn record(&self) -> MutexGuard<'_, RecordedRun> {
         // Ignore poisoning: every change is a single push, so a panic cannot leave the record half written.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts keeping a text line for every input to the trace hash.
     pub(crate) fn keep_trace(&self) {
-        self.record().trace.keep();
+        self.record().trace.keep_lines();
     }
 
     /// Enables the recording of raft messages between members.
     pub(crate) fn keep_messages(&self) {
-        self.record().messages = Some(Messages::default());
+        self.record().messages = Some(MessageLog::default());
     }
 
     /// Registers this recorder as the raft message observer of the current thread's simulation, if messages are being
     /// recorded.
-    pub(crate) fn watch_mail(&self) {
+    pub(crate) fn observe_messages(&self) {
         let is_kept = self.record().messages.is_some();
-        mail::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn Onlooker>));
+        message_hooks::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn MessageObserver>));
     }
 
     /// Records that a partition or outage starts to block raft messages.
-    pub(crate) fn hinder(&self, what: Hindrance) {
+    pub(crate) fn start_outage(&self, outage: Outage) {
         if let Some(messages) = &mut self.record().messages {
-            messages.hinder(now(), what);
+            messages.start_outage(now_us(), outage);
         }
     }
 
     /// Records that a partition or outage no longer blocks raft messages.
-    pub(crate) fn free(&self, what: Hindrance) {
+    pub(crate) fn end_outage(&self, outage: Outage) {
         if let Some(messages) = &mut self.record().messages {
-            messages.free(now(), what);
+            messages.end_outage(now_us(), outage);
         }
     }
 
     /// Returns the recorded data and leaves an empty record in its place.
-    pub(crate) fn take(&self) -> Record {
+    pub(crate) fn take(&self) -> RecordedRun {
         std::mem::take(&mut *self.record())
     }
 
@@ -123,7 +123,7 @@ impl Recorder {
         record.calls += 1;
         let call = record.calls;
         if op.place().is_some() {
-            record.asked.insert(call, (client.into(), token));
+            record.lock_calls.insert(call, (client.into(), token));
         }
         record.push(What::Invoke {
             call,
@@ -144,14 +144,14 @@ impl Recorder {
     }
 
     /// Records that the outcome of `call` differed from the scenario's expectation.
-    pub(crate) fn unmet(&self, call: u64, sentence: String) {
-        self.record().unmet.push((call, sentence));
+    pub(crate) fn unmet_expectation(&self, call: u64, sentence: String) {
+        self.record().unmet_expectations.push((call, sentence));
     }
 
     /// Records that a member stopped unexpectedly.
-    pub(crate) fn stopped(&self, member: u64, stop: StopReason, cause: String) {
+    pub(crate) fn unexpected_stop(&self, member: u64, stop: StopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
-        self.record().stopped.push((member, stop, cause));
+        self.record().unexpected_stops.push((member, stop, cause));
     }
 
     /// Returns the member that most recently became leader, unless it has stepped down since.
@@ -165,8 +165,8 @@ impl Recorder {
     }
 
     /// Whether a machine is a voting member of the cluster.
-    pub(crate) fn votes(&self, machine: u64) -> bool {
-        self.record().members.votes(machine)
+    pub(crate) fn is_voter(&self, machine: u64) -> bool {
+        self.record().members.is_voter(machine)
     }
 
     /// Whether a machine is a learner (a non-voting member) of the cluster.
@@ -188,31 +188,31 @@ impl Recorder {
     }
 
     /// Adds numbers to the trace hash without recording an event in the history.
-    pub(crate) fn facts(&self, facts: &[u64]) {
+    pub(crate) fn add_to_trace(&self, values: &[u64]) {
         let mut record = self.record();
-        for fact in facts {
-            record.trace.number(*fact);
+        for value in values {
+            record.trace.add_number(*value);
         }
     }
 
     /// Returns an observer that records the events reported by `member`.
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
-        Arc::new(Watch {
+        Arc::new(MemberObserver {
             member,
             recorder: self.clone(),
         })
     }
 }
 
-impl Record {
+impl RecordedRun {
     fn push(&mut self, what: What) {
         if self.events.len() >= EVENTS_MAX {
             self.overflowed = true;
             return;
         }
-        let (elapsed, messages) = moment();
+        let (elapsed, messages) = time_and_message_count();
         self.elapsed = elapsed;
-        self.trace.note(nanos(elapsed), messages, &what);
+        self.trace.add_event(nanos(elapsed), messages, &what);
         self.events.push(Event {
             at_us: micros(elapsed),
             what,
@@ -222,10 +222,12 @@ impl Record {
     /// Converts the recorded events and raft messages into a history.
     pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
-        let told = self.messages.take();
-        let told = told.map(|messages| messages.tell(at_us, &self.members));
-        let told = told.into_iter().flatten();
-        self.events.extend(told.map(|what| Event { at_us, what }));
+        let message_events = self.messages.take();
+        let message_events =
+            message_events.map(|messages| messages.to_events(at_us, &self.members));
+        let message_events = message_events.into_iter().flatten();
+        self.events
+            .extend(message_events.map(|what| Event { at_us, what }));
         History {
             header,
             events: self.events,
@@ -233,27 +235,27 @@ impl Record {
     }
 }
 
-impl Onlooker for Recorder {
-    fn sent(&mut self, letter: Letter, fate: Fate) -> u64 {
+impl MessageObserver for Recorder {
+    fn sent(&mut self, message: MessageInfo, fate: MessageFate) -> u64 {
         let mut record = self.record();
         let messages = record.messages.get_or_insert_default();
-        messages.sent(now(), letter, fate)
+        messages.sent(now_us(), message, fate)
     }
 
     fn arrived(&mut self, number: u64) {
         if let Some(messages) = &mut self.record().messages {
-            messages.arrived(now(), number);
+            messages.arrived(now_us(), number);
         }
     }
 }
 
 /// Returns the virtual time since the start of the run, in microseconds.
-fn now() -> u64 {
+fn now_us() -> u64 {
     micros(TimeHandle::current().elapsed())
 }
 
 /// Returns the virtual time since the start of the run and the number of network messages sent so far.
-fn moment() -> (Duration, u64) {
+fn time_and_message_count() -> (Duration, u64) {
     (
         TimeHandle::current().elapsed(),
         NetSim::current().stat().msg_count,
@@ -269,47 +271,49 @@ fn micros(time: Duration) -> u64 {
 }
 
 /// Observer that records the events reported by one member.
-struct Watch {
+struct MemberObserver {
     member: u64,
     recorder: Recorder,
 }
 
-impl Observer for Watch {
+impl Observer for MemberObserver {
     fn voted(&self, term: u64, candidate: u64) {
         self.recorder
             .record()
             .votes
-            .sent(self.member, term, candidate);
+            .record_vote(self.member, term, candidate);
     }
 
     fn recalled(&self, term: u64, candidate: u64) {
-        self.recorder
-            .record()
-            .votes
-            .recalled(self.member, term, candidate, micros(moment().0));
+        self.recorder.record().votes.check_after_restart(
+            self.member,
+            term,
+            candidate,
+            micros(time_and_message_count().0),
+        );
     }
 
-    fn observe(&self, event: Observed<'_>) {
+    fn observe(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();
         match event {
-            Observed::Started { id, applied } => {
+            ObservedEvent::Started { id, applied } => {
                 record.members.started(id, member);
                 record.push(What::Started {
                     member,
                     index: applied,
                 });
             }
-            Observed::Role { term, leader } => {
-                record.role(member, term, leader);
+            ObservedEvent::Role { term, leader } => {
+                record.update_leader(member, term, leader);
                 record.push(What::Role {
                     member,
                     term,
                     leader,
                 });
             }
-            Observed::Proposed { call, request_id } => {
-                if let Some(call) = number(call) {
+            ObservedEvent::Proposed { call, request_id } => {
+                if let Some(call) = parse_call_number(call) {
                     record.push(What::Proposed {
                         member,
                         call,
@@ -317,13 +321,13 @@ impl Observer for Watch {
                     });
                 }
             }
-            Observed::Step {
+            ObservedEvent::Step {
                 call,
                 request_id,
                 op,
-            } => record.step(member, call, request_id, op),
-            Observed::Served { call, index } => {
-                if let Some(call) = number(call) {
+            } => record.record_lock_step(member, call, request_id, op),
+            ObservedEvent::Served { call, index } => {
+                if let Some(call) = parse_call_number(call) {
                     record.push(What::Served {
                         member,
                         call,
@@ -331,13 +335,13 @@ impl Observer for Watch {
                     });
                 }
             }
-            Observed::Published { index } => {
-                let (elapsed, messages) = moment();
+            ObservedEvent::Published { index } => {
+                let (elapsed, messages) = time_and_message_count();
                 record
                     .trace
-                    .note(nanos(elapsed), messages, &("published", member, index));
+                    .add_event(nanos(elapsed), messages, &("published", member, index));
             }
-            Observed::Applied {
+            ObservedEvent::Applied {
                 term,
                 command,
                 applied,
@@ -348,12 +352,12 @@ impl Observer for Watch {
                 }
                 record.push(applied_entry(member, term, command, applied, &meta));
             }
-            Observed::TailRemoved { .. }
-            | Observed::Truncated { .. }
-            | Observed::SnapshotSent { .. }
-            | Observed::Installed { .. }
-            | Observed::Compared { .. } => {
-                if let Some(what) = of_store(member, &event, &record.members) {
+            ObservedEvent::TailRemoved { .. }
+            | ObservedEvent::Truncated { .. }
+            | ObservedEvent::SnapshotSent { .. }
+            | ObservedEvent::Installed { .. }
+            | ObservedEvent::Compared { .. } => {
+                if let Some(what) = storage_event(member, &event, &record.members) {
                     record.push(what);
                 }
             }
@@ -363,21 +367,25 @@ impl Observer for Watch {
 
 /// Converts a member's report about its log, a snapshot or a corruption check to a history event. Returns `None` for
 /// other reports.
-fn of_store(member: u64, event: &Observed<'_>, members: &Members) -> Option<What> {
+fn storage_event(
+    member: u64,
+    event: &ObservedEvent<'_>,
+    members: &MembershipTracker,
+) -> Option<What> {
     Some(match *event {
-        Observed::TailRemoved { first, last } => What::Fault {
+        ObservedEvent::TailRemoved { first, last } => What::Fault {
             what: format!("n{member} removed the log's entries {first} to {last}"),
         },
-        Observed::Truncated { first_index } => What::Truncated {
+        ObservedEvent::Truncated { first_index } => What::Truncated {
             member,
             first_index,
         },
-        Observed::SnapshotSent { to, index } => What::SnapshotSent {
+        ObservedEvent::SnapshotSent { to, index } => What::SnapshotSent {
             member,
             to: members.machine(to).unwrap_or(to),
             index,
         },
-        Observed::Installed { meta } => What::Installed(Box::new(Installed {
+        ObservedEvent::Installed { meta } => What::Installed(Box::new(Installed {
             member,
             index: meta.applied_index,
             term: meta.applied_term,
@@ -386,7 +394,7 @@ fn of_store(member: u64, event: &Observed<'_>, members: &Members) -> Option<What
             kv_revision: meta.kv_revision,
             digest: meta.digest,
         })),
-        Observed::Compared { index, equal } => What::Compared {
+        ObservedEvent::Compared { index, equal } => What::Compared {
             member,
             index,
             equal,
@@ -399,7 +407,7 @@ fn applied_entry(
     member: u64,
     term: u64,
     command: Option<&Command>,
-    applied: &state::Applied,
+    applied: &state::AppliedEntry,
     meta: &Meta,
 ) -> What {
     What::Applied(Box::new(Applied {
@@ -407,25 +415,27 @@ fn applied_entry(
         index: applied.index,
         term,
         request_id: command.map_or(0, |command| command.request_id),
-        kind: command.map_or("", kind).into(),
+        kind: command.map_or("", op_name).into(),
         user: command.map(user).unwrap_or_default(),
         header_auth_revision: command.map_or(0, |command| command.caller.auth_revision),
         decision: decision(applied),
         auth_revision: meta.auth_revision,
         auth_enabled: meta.auth_enabled,
-        compacted: command.and_then(compacted).unwrap_or_default(),
+        compacted: command
+            .and_then(auto_compaction_revision)
+            .unwrap_or_default(),
         kv_revision: meta.kv_revision,
         digest: meta.digest,
         tokens: command
-            .map(|command| tokens(&command.op).into())
+            .map(|command| token_notes(&command.op).into())
             .unwrap_or_default(),
-        lease: command.and_then(|command| lease(&command.op)),
+        lease: command.and_then(|command| expired_lease(&command.op)),
     }))
 }
 
-impl Record {
-    fn role(&mut self, member: u64, term: u64, leads: bool) {
-        match (leads, self.leader) {
+impl RecordedRun {
+    fn update_leader(&mut self, member: u64, term: u64, is_leader: bool) {
+        match (is_leader, self.leader) {
             (true, Some((newest, _))) if newest > term => {}
             (true, _) => self.leader = Some((term, member)),
             (false, Some((_, leader))) if leader == member => self.leader = None,
@@ -436,7 +446,7 @@ impl Record {
 
 /// Parses the call id that a member reports into a call number. Returns `None` for an id that no simulated client
 /// assigned.
-fn number(call: &str) -> Option<u64> {
+fn parse_call_number(call: &str) -> Option<u64> {
     // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
     first
@@ -452,7 +462,7 @@ fn user(command: &Command) -> Text {
     }
 }
 
-fn decision(applied: &state::Applied) -> Text {
+fn decision(applied: &state::AppliedEntry) -> Text {
     match &applied.result {
         Ok(Response::AuthenticateAgain) => "again".into(),
         Ok(_) => "ok".into(),
@@ -461,7 +471,7 @@ fn decision(applied: &state::Applied) -> Text {
 }
 
 /// Returns the target revision if `command` is an automatic compaction.
-fn compacted(command: &Command) -> Option<u32> {
+fn auto_compaction_revision(command: &Command) -> Option<u32> {
     match command {
         Command {
             caller: Caller::INTERNAL,
@@ -473,7 +483,7 @@ fn compacted(command: &Command) -> Option<u32> {
 }
 
 /// Returns the name of the command's operation, as used in plans and histories.
-fn kind(command: &Command) -> &'static str {
+fn op_name(command: &Command) -> &'static str {
     match &command.op {
         state::Op::Compact(_) if command.caller == Caller::INTERNAL => "auto-compact",
         state::Op::Put(_) => "put",
@@ -514,7 +524,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// Returns the lease that `op` expires, if `op` is a lease expiry.
-fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
+fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     match op {
         state::Op::LeaseExpire(lease, renewed_index) => Some(Box::new(LeaseNote {
             lease: *lease,
@@ -525,14 +535,14 @@ fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
 }
 
 /// Returns the tokens that a token refresh or expiry refers to. The list is empty for other operations.
-fn tokens(op: &state::Op) -> Vec<TokenNote> {
+fn token_notes(op: &state::Op) -> Vec<TokenNote> {
     let note = |key: &TokenKey, refresh_count| TokenNote {
         login_index: key.index,
         refresh_count,
     };
     match op {
         state::Op::TokenRefresh(used) => used.iter().map(|key| note(key, 0)).collect(),
-        state::Op::TokenExpire(due) => due.iter().map(|(key, seen)| note(key, *seen)).collect(),
+        state::Op::TokenExpire(due) => due.iter().map(|(key, count)| note(key, *count)).collect(),
         _ => Vec::new(),
     }
 }

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failing_disk_is_told_from_a_damaged_store() {
+    fn disk_errors_are_distinguished_from_store_corruption() {
         let disk = MemberError::Disk(std::io::Error::other("x"));
         let lost = MemberError::LostEntries {
             acknowledged: 2,

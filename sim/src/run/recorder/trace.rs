@@ -12,37 +12,37 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 /// Running hash over the events of a run, used to detect nondeterminism.
 #[derive(Clone, Default)]
-pub(crate) struct Trace {
+pub(crate) struct TraceHasher {
     hash: Xxh3Default,
     /// One text line per hashed input, kept on request to find where two traces diverge.
     lines: Option<Vec<String>>,
 }
 
-impl Trace {
+impl TraceHasher {
     /// Starts keeping a text line for every hashed input.
-    pub(crate) fn keep(&mut self) {
+    pub(crate) fn keep_lines(&mut self) {
         self.lines = Some(Vec::new());
     }
 
-    /// Removes and returns the lines collected since [`Trace::keep`] was called.
+    /// Removes and returns the lines collected since [`TraceHasher::keep_lines`] was called.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
         self.lines.take().unwrap_or_default()
     }
 
     /// Hashes the event `what` together with its virtual time `nanos` and the number of `messages` sent before it.
-    pub(crate) fn note(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
+    pub(crate) fn add_event(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
         self.hash.update(&nanos.to_le_bytes());
         self.hash.update(&messages.to_le_bytes());
         if let Some(lines) = &mut self.lines {
             let what = serde_json::to_string(what).unwrap_or_default();
             lines.push(format!("{nanos} ns, {messages} messages: {what}"));
         }
-        serde_json::to_writer(Hashing(&mut self.hash), what)
+        serde_json::to_writer(HashWriter(&mut self.hash), what)
             .expect("events have string keys and a hash takes all bytes");
     }
 
     /// Adds a number to the hash.
-    pub(crate) fn number(&mut self, number: u64) {
+    pub(crate) fn add_number(&mut self, number: u64) {
         self.hash.update(&number.to_le_bytes());
         if let Some(lines) = &mut self.lines {
             lines.push(number.to_string());
@@ -55,9 +55,9 @@ impl Trace {
     }
 }
 
-struct Hashing<'h>(&'h mut Xxh3Default);
+struct HashWriter<'h>(&'h mut Xxh3Default);
 
-impl io::Write for Hashing<'_> {
+impl io::Write for HashWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.update(bytes);
         Ok(bytes.len())
@@ -73,20 +73,20 @@ mod tests {
     use super::*;
     use gatehouse_judge::record::What;
 
-    fn traced(nanos: u64, messages: u64, what: &What) -> u64 {
-        let mut trace = Trace::default();
-        trace.note(nanos, messages, what);
+    fn hash_of(nanos: u64, messages: u64, what: &What) -> u64 {
+        let mut trace = TraceHasher::default();
+        trace.add_event(nanos, messages, what);
         trace.digest()
     }
 
     #[test]
-    fn every_part_of_an_event_counts() {
-        let base = traced(5, 7, &What::Healed);
-        assert_eq!(traced(5, 7, &What::Healed), base);
-        assert_ne!(traced(6, 7, &What::Healed), base);
-        assert_ne!(traced(5, 8, &What::Healed), base);
+    fn trace_hash_depends_on_time_message_count_and_event() {
+        let base = hash_of(5, 7, &What::Healed);
+        assert_eq!(hash_of(5, 7, &What::Healed), base);
+        assert_ne!(hash_of(6, 7, &What::Healed), base);
+        assert_ne!(hash_of(5, 8, &What::Healed), base);
         assert_ne!(
-            traced(
+            hash_of(
                 5,
                 7,
                 &What::Fault {

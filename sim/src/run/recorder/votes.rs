@@ -6,23 +6,29 @@ use std::collections::BTreeMap;
 
 /// Tracks the latest raft vote of each member, to detect votes that are lost across a restart.
 #[derive(Default)]
-pub(crate) struct Votes {
+pub(crate) struct VoteTracker {
     /// Term and candidate of the latest vote, keyed by member.
     sent: BTreeMap<u64, (u64, u64)>,
     /// Description of the first vote that was missing from a member's disk after a restart.
-    pub(crate) forgotten: Option<String>,
+    pub(crate) first_lost_vote: Option<String>,
 }
 
-impl Votes {
-    pub(super) fn sent(&mut self, member: u64, term: u64, candidate: u64) {
+impl VoteTracker {
+    pub(super) fn record_vote(&mut self, member: u64, term: u64, candidate: u64) {
         self.sent.insert(member, (term, candidate));
     }
 
-    pub(super) fn recalled(&mut self, member: u64, term: u64, candidate: u64, at_us: u64) {
+    pub(super) fn check_after_restart(
+        &mut self,
+        member: u64,
+        term: u64,
+        candidate: u64,
+        at_us: u64,
+    ) {
         if let Some(&(voted_in, voted_for)) = self.sent.get(&member)
             && (term < voted_in || term == voted_in && candidate != voted_for)
         {
-            self.forgotten.get_or_insert(format!(
+            self.first_lost_vote.get_or_insert(format!(
                 "n{member} forgot a vote: it voted in term {voted_in}, and started again at {} in term {term} without that vote", seconds(at_us)
             ));
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tonic::Status;
 
 /// Maximum time to receive a complete request body.
-const TIME_MAX: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the maximum JSON body size for a given maximum request size. It allows for base64, which turns three bytes
 /// into four, and for field names.
@@ -17,16 +17,16 @@ pub(super) fn bytes_max(request_bytes_max: usize) -> usize {
 }
 
 /// Reads a complete body of at most `bytes_max` bytes, within the read timeout.
-pub(in crate::api::http) async fn whole(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
+pub(in crate::api::http) async fn read_all(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
     // If the declared length is too large, reject the request before the body is sent.
     if body.size_hint().lower() > bytes_max as u64 {
-        return Err(long(bytes_max));
+        return Err(too_long_error(bytes_max));
     }
-    let read = tokio::time::timeout(TIME_MAX, Limited::new(body, bytes_max).collect());
-    let read = read.await.map_err(|_| late())?;
+    let read = tokio::time::timeout(READ_TIMEOUT, Limited::new(body, bytes_max).collect());
+    let read = read.await.map_err(|_| timeout_error())?;
     let body = read.map_err(
         |error| match error.is::<http_body_util::LengthLimitError>() {
-            true => long(bytes_max),
+            true => too_long_error(bytes_max),
             false => Status::invalid_argument("the body ends too early"),
         },
     )?;
@@ -34,10 +34,10 @@ pub(in crate::api::http) async fn whole(body: Body, bytes_max: usize) -> Result<
 }
 
 /// Returns the error for a body, or a single message of a stream, that exceeds `bytes_max`.
-pub(super) fn long(bytes_max: usize) -> Status {
+pub(super) fn too_long_error(bytes_max: usize) -> Status {
     Status::resource_exhausted(format!("the body is longer than {bytes_max} bytes"))
 }
 
-fn late() -> Status {
+fn timeout_error() -> Status {
     Status::deadline_exceeded("the body did not arrive in time")
 }

@@ -1,6 +1,6 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
-use super::codec::Messages;
+use super::codec::DynamicCodec;
 use axum::Router;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
@@ -10,51 +10,54 @@ use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request};
 
 /// HTTP headers that are forwarded as gRPC metadata under the same name.
-const HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
+const FORWARDED_HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
 
 /// Prefix that marks any other HTTP header for forwarding as gRPC metadata. The prefix is removed.
-const PREFIX: &str = "grpc-metadata-";
+const METADATA_PREFIX: &str = "grpc-metadata-";
 
 /// A gateway request to forward: the gRPC method, the services that implement it, and the client's metadata.
-pub(super) struct Call {
+pub(super) struct GatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
     services: Router,
     metadata: MetadataMap,
 }
 
-impl Call {
+impl GatewayCall {
     /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`.
     pub(super) fn new(
         method: MethodDescriptor,
         services: Router,
         headers: &HeaderMap,
         body_bytes_max: usize,
-    ) -> Call {
-        let mut told = HeaderMap::new();
+    ) -> GatewayCall {
+        let mut forwarded = HeaderMap::new();
         for (name, value) in headers {
-            let told_as: Option<HeaderName> = match name.as_str().strip_prefix(PREFIX) {
-                Some(rest) => rest.parse().ok(),
-                None => HEADERS.contains(&name.as_str()).then(|| name.clone()),
-            };
-            if let Some(name) = told_as {
-                told.append(name, value.clone());
+            let metadata_name: Option<HeaderName> =
+                match name.as_str().strip_prefix(METADATA_PREFIX) {
+                    Some(rest) => rest.parse().ok(),
+                    None => FORWARDED_HEADERS
+                        .contains(&name.as_str())
+                        .then(|| name.clone()),
+                };
+            if let Some(name) = metadata_name {
+                forwarded.append(name, value.clone());
             }
         }
-        Call {
+        GatewayCall {
             method,
             body_bytes_max,
             services,
-            metadata: MetadataMap::from_headers(told),
+            metadata: MetadataMap::from_headers(forwarded),
         }
     }
 
     /// Returns the parts needed to send `message`: an in-process gRPC client, the request, the method's path and the
     /// codec.
-    pub(super) fn sending<M>(
+    pub(super) fn into_request<M>(
         self,
         message: M,
-    ) -> (Grpc<Router>, Request<M>, PathAndQuery, Messages) {
+    ) -> (Grpc<Router>, Request<M>, PathAndQuery, DynamicCodec) {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (
@@ -62,7 +65,7 @@ impl Call {
             Grpc::new(self.services).max_decoding_message_size(usize::MAX),
             Request::from_parts(self.metadata, Extensions::default(), message),
             path.parse().expect("names are a path"),
-            Messages::of(&self.method),
+            DynamicCodec::of(&self.method),
         )
     }
 }

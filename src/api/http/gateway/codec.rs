@@ -9,33 +9,40 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 /// Decodes a JSON body into a message. An empty body yields an empty message. As in etcd, unknown fields and any data
 /// after the message are ignored. Nesting depth is limited by `serde_json`.
-pub(super) fn from_json(kind: MessageDescriptor, body: &[u8]) -> Result<DynamicMessage, Status> {
+pub(super) fn from_json(
+    descriptor: MessageDescriptor,
+    body: &[u8],
+) -> Result<DynamicMessage, Status> {
     if body.trim_ascii().is_empty() {
-        return Ok(DynamicMessage::new(kind));
+        return Ok(DynamicMessage::new(descriptor));
     }
     let mut json = serde_json::Deserializer::from_slice(body);
-    if let Ok(message) = DynamicMessage::deserialize(kind.clone(), &mut json) {
+    if let Ok(message) = DynamicMessage::deserialize(descriptor.clone(), &mut json) {
         return Ok(message);
     }
-    known_fields(kind, body).map_err(|error| Status::invalid_argument(error.to_string()))
+    decode_known_fields(descriptor, body)
+        .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// Decodes a JSON body after removing unknown fields. `prost-reflect` can skip unknown fields itself, but it then also
 /// maps a misspelt enum name to the first value: `WRITEONLY` would become a read permission.
-fn known_fields(kind: MessageDescriptor, body: &[u8]) -> serde_json::Result<DynamicMessage> {
+fn decode_known_fields(
+    descriptor: MessageDescriptor,
+    body: &[u8],
+) -> serde_json::Result<DynamicMessage> {
     let mut values = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
     let mut json = values.next().transpose()?.unwrap_or_default();
-    forget_unknown(&mut json, &kind);
-    DynamicMessage::deserialize(kind, json)
+    remove_unknown_fields(&mut json, &descriptor);
+    DynamicMessage::deserialize(descriptor, json)
 }
 
-fn forget_unknown(json: &mut Value, kind: &MessageDescriptor) {
+fn remove_unknown_fields(json: &mut Value, descriptor: &MessageDescriptor) {
     let Value::Object(fields) = json else {
         return;
     };
     let field = |name: &str| {
-        let by_name = kind.get_field_by_json_name(name);
-        by_name.or_else(|| kind.get_field_by_name(name))
+        let by_name = descriptor.get_field_by_json_name(name);
+        by_name.or_else(|| descriptor.get_field_by_name(name))
     };
     fields.retain(|name, _| field(name).is_some());
     for (name, value) in fields {
@@ -46,8 +53,8 @@ fn forget_unknown(json: &mut Value, kind: &MessageDescriptor) {
         match value {
             Value::Array(values) => values
                 .iter_mut()
-                .for_each(|value| forget_unknown(value, &inner)),
-            value => forget_unknown(value, &inner),
+                .for_each(|value| remove_unknown_fields(value, &inner)),
+            value => remove_unknown_fields(value, &inner),
         }
     }
 }
@@ -61,53 +68,53 @@ pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<()
 }
 
 /// An item of the request stream: a decoded request, or the error that prevented decoding it.
-pub(super) type Sent = Result<DynamicMessage, Status>;
+pub(super) type RequestItem = Result<DynamicMessage, Status>;
 
 /// tonic codec that encodes the requests and decodes the responses of one RPC as dynamic messages.
 #[derive(Clone)]
-pub(super) struct Messages {
-    answer: MessageDescriptor,
+pub(super) struct DynamicCodec {
+    response_type: MessageDescriptor,
 }
 
-impl Messages {
-    pub(super) fn of(method: &MethodDescriptor) -> Messages {
-        let answer = method.output();
-        Messages { answer }
+impl DynamicCodec {
+    pub(super) fn of(method: &MethodDescriptor) -> DynamicCodec {
+        let response_type = method.output();
+        DynamicCodec { response_type }
     }
 }
 
-impl Codec for Messages {
-    type Encode = Sent;
+impl Codec for DynamicCodec {
+    type Encode = RequestItem;
     type Decode = DynamicMessage;
-    type Encoder = Messages;
-    type Decoder = Messages;
+    type Encoder = DynamicCodec;
+    type Decoder = DynamicCodec;
 
-    fn encoder(&mut self) -> Messages {
+    fn encoder(&mut self) -> DynamicCodec {
         self.clone()
     }
 
-    fn decoder(&mut self) -> Messages {
+    fn decoder(&mut self) -> DynamicCodec {
         self.clone()
     }
 }
 
-impl Encoder for Messages {
-    type Item = Sent;
+impl Encoder for DynamicCodec {
+    type Item = RequestItem;
     type Error = Status;
 
-    fn encode(&mut self, message: Sent, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, message: RequestItem, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         let written = message?.encode(to);
         written.map_err(|error| Status::internal(error.to_string()))
     }
 }
 
-impl Decoder for Messages {
+impl Decoder for DynamicCodec {
     type Item = DynamicMessage;
     type Error = Status;
 
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
         let bytes: Bytes = from.copy_to_bytes(from.remaining());
-        let message = DynamicMessage::decode(self.answer.clone(), bytes);
+        let message = DynamicMessage::decode(self.response_type.clone(), bytes);
         let message = message.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Some(message))
     }
@@ -119,15 +126,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_fields_are_passed_over_and_unknown_values_refused() {
+    fn unknown_fields_are_ignored_and_unknown_enum_values_rejected() {
         let read = |text: &str| {
             let txn = method("etcdserverpb.KV", "Txn").unwrap().input();
             from_json(txn, text.as_bytes()).map(|message| message.encode_to_vec())
         };
-        let right =
+        let expected =
             read(r#"{"compare":[{"result":"NOT_EQUAL","target":"VERSION","version":"1"}]}"#);
-        let more = r#"{"x":{},"compare":[{"y":1,"result":"NOT_EQUAL","target":"VERSION","version":1}]} and so on"#;
-        assert_eq!(read(more).unwrap(), right.unwrap());
+        let with_unknown = r#"{"x":{},"compare":[{"y":1,"result":"NOT_EQUAL","target":"VERSION","version":1}]} and so on"#;
+        assert_eq!(read(with_unknown).unwrap(), expected.unwrap());
         for wrong in [
             r#"{"compare":[{"result":"NOTEQUAL"}]}"#,
             r#"{"x":{},"compare":[{"y":1,"result":"NOTEQUAL"}]}"#,

@@ -7,24 +7,24 @@ pub(super) mod body;
 mod call;
 mod codec;
 mod descriptors;
-mod made;
-mod once;
+mod dispatch;
+pub(super) mod error;
 mod paths;
-pub(super) mod refusal;
 mod requests;
-mod socket;
 mod stream;
+mod unary;
+mod websocket;
 
-use super::answer::plain;
+use super::response::plain;
 use crate::api::service::Api;
 use crate::platform::CommonName;
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
-use call::Call;
+use call::GatewayCall;
+use dispatch::dispatch_call;
 use http::{Method, StatusCode};
-use made::made;
 use std::sync::Arc;
 
 /// State of the JSON gateway: the API and the gRPC services that requests are forwarded to.
@@ -37,13 +37,17 @@ struct Gateway {
 /// Builds the gateway's routes, which forward requests to the gRPC `services`.
 pub(super) fn routes(api: Arc<Api>, services: Router) -> Router {
     Router::new()
-        .route("/v3/{*call}", any(answer))
-        .route("/v3beta/{*call}", any(answer))
+        .route("/v3/{*call}", any(handle_request))
+        .route("/v3beta/{*call}", any(handle_request))
         .with_state(Gateway { api, services })
 }
 
-async fn answer(gateway: State<Gateway>, Path(path): Path<String>, request: Request) -> Response {
-    let is_socket = socket::is_wanted(request.headers());
+async fn handle_request(
+    gateway: State<Gateway>,
+    Path(path): Path<String>,
+    request: Request,
+) -> Response {
+    let is_socket = websocket::is_upgrade_request(request.headers());
     let Some(method) = paths::find(&path) else {
         return plain(StatusCode::NOT_FOUND, "Not Found\n");
     };
@@ -51,16 +55,20 @@ async fn answer(gateway: State<Gateway>, Path(path): Path<String>, request: Requ
         return plain(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     }
     let State(Gateway { api, services }) = gateway;
-    if api.takes_certificates() && request.extensions().get::<CommonName>().is_some() {
+    if api.uses_certificate_identity() && request.extensions().get::<CommonName>().is_some() {
         let text = "a certificate with a common name is no identity for requests over HTTP: use one without, and a token\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
     let bytes_max = body::bytes_max(api.request_bytes_max());
     if is_socket {
-        let headers = socket::with_token(request.headers().clone());
-        let call = Call::new(method, services, &headers, bytes_max);
-        return socket::answer(call, request);
+        let headers = websocket::with_token(request.headers().clone());
+        let call = GatewayCall::new(method, services, &headers, bytes_max);
+        return websocket::upgrade_connection(call, request);
     }
     let (head, body) = request.into_parts();
-    made(Call::new(method, services, &head.headers, bytes_max), body).await
+    dispatch_call(
+        GatewayCall::new(method, services, &head.headers, bytes_max),
+        body,
+    )
+    .await
 }

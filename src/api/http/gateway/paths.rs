@@ -4,7 +4,7 @@ use super::descriptors;
 use prost_reflect::MethodDescriptor;
 
 /// A gateway route: URL path, gRPC service name and method name.
-type Row = (&'static str, &'static str, &'static str);
+type GatewayRoute = (&'static str, &'static str, &'static str);
 
 const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
@@ -16,7 +16,7 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
 #[rustfmt::skip]
-const PATHS: &[Row] = &[
+const PATHS: &[GatewayRoute] = &[
     ("kv/range", KV, "Range"),
     ("kv/put", KV, "Put"),
     ("kv/deleterange", KV, "DeleteRange"),
@@ -72,7 +72,7 @@ const PATHS: &[Row] = &[
 
 /// Returns the descriptor of the RPC that is served at `path`.
 pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
-    let (_, service, name) = PATHS.iter().find(|(own, ..)| *own == path)?;
+    let (_, service, name) = PATHS.iter().find(|(known, ..)| *known == path)?;
     descriptors::method(service, name)
 }
 
@@ -82,7 +82,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_call_has_a_path_and_every_path_a_call() {
+    fn gateway_paths_and_rpcs_map_to_each_other() {
         for (path, ..) in PATHS {
             assert!(find(path).is_some(), "{path}");
         }

@@ -1,7 +1,7 @@
 //! Reads the requests of a client-streaming call: consecutive JSON objects in a body that may stay open as long as the
 //! stream.
 
-use super::body::long;
+use super::body::too_long_error;
 use super::codec::from_json;
 use axum::body::{Body, BodyDataStream};
 use bytes::{Bytes, BytesMut};
@@ -10,19 +10,23 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::Status;
 
 /// Incremental reader of the JSON requests in a streaming HTTP body.
-pub(super) struct Requests {
-    kind: MessageDescriptor,
+pub(super) struct RequestReader {
+    descriptor: MessageDescriptor,
     body: BodyDataStream,
-    objects: Objects,
+    splitter: JsonObjectSplitter,
     bytes_max: usize,
 }
 
-impl Requests {
-    pub(super) fn new(kind: MessageDescriptor, body: Body, bytes_max: usize) -> Requests {
-        Requests {
-            kind,
+impl RequestReader {
+    pub(super) fn new(
+        descriptor: MessageDescriptor,
+        body: Body,
+        bytes_max: usize,
+    ) -> RequestReader {
+        RequestReader {
+            descriptor,
             body: body.into_data_stream(),
-            objects: Objects::default(),
+            splitter: JsonObjectSplitter::default(),
             bytes_max,
         }
     }
@@ -30,59 +34,59 @@ impl Requests {
     /// Returns the next request, or `None` at the end of the body.
     pub(super) async fn next(&mut self) -> Result<Option<DynamicMessage>, Status> {
         loop {
-            if let Some(object) = self.objects.next() {
-                return from_json(self.kind.clone(), &object).map(Some);
+            if let Some(object) = self.splitter.next() {
+                return from_json(self.descriptor.clone(), &object).map(Some);
             }
-            let rest = self.objects.bytes.trim_ascii_start();
+            let rest = self.splitter.bytes.trim_ascii_start();
             if rest.first().is_some_and(|first| *first != b'{') {
                 // More input cannot make this a valid request, and a WebSocket may never end, so stop reading.
                 break;
             }
-            if self.objects.bytes.len() > self.bytes_max {
-                return Err(long(self.bytes_max));
+            if self.splitter.bytes.len() > self.bytes_max {
+                return Err(too_long_error(self.bytes_max));
             }
             match self.body.next().await {
-                Some(Ok(part)) => self.objects.bytes.extend_from_slice(&part),
+                Some(Ok(part)) => self.splitter.bytes.extend_from_slice(&part),
                 Some(Err(_)) => return Err(Status::invalid_argument("the body ends too early")),
                 None => break,
             }
         }
-        let rest = std::mem::take(&mut self.objects.bytes);
+        let rest = std::mem::take(&mut self.splitter.bytes);
         match rest.trim_ascii() {
             [] => Ok(None),
             // Decode the incomplete remainder, so that the parser's error says what is missing.
-            rest => from_json(self.kind.clone(), rest).map(Some),
+            rest => from_json(self.descriptor.clone(), rest).map(Some),
         }
     }
 }
 
 /// Splits a byte stream into top-level JSON objects, scanning each byte once.
 #[derive(Default)]
-struct Objects {
+struct JsonObjectSplitter {
     /// Buffered input that has not been returned as an object yet.
     bytes: BytesMut,
-    seen: usize,
+    scanned: usize,
     /// Number of braces that are currently open.
     depth: usize,
-    in_text: bool,
+    in_string: bool,
     escaped: bool,
 }
 
-impl Objects {
+impl JsonObjectSplitter {
     fn next(&mut self) -> Option<Bytes> {
-        while let Some(byte) = self.bytes.get(self.seen) {
-            self.seen += 1;
+        while let Some(byte) = self.bytes.get(self.scanned) {
+            self.scanned += 1;
             match byte {
                 _ if self.escaped => self.escaped = false,
-                b'\\' if self.in_text => self.escaped = true,
-                b'"' => self.in_text = !self.in_text,
-                _ if self.in_text => {}
+                b'\\' if self.in_string => self.escaped = true,
+                b'"' => self.in_string = !self.in_string,
+                _ if self.in_string => {}
                 b'{' => self.depth += 1,
                 b'}' => {
                     self.depth = self.depth.saturating_sub(1);
                     if self.depth == 0 {
-                        let object = self.bytes.split_to(self.seen).freeze();
-                        self.seen = 0;
+                        let object = self.bytes.split_to(self.scanned).freeze();
+                        self.scanned = 0;
                         return Some(object);
                     }
                 }
@@ -98,11 +102,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_are_found_however_they_arrive() {
+    fn json_objects_are_split_correctly_for_any_chunk_size() {
         let (one, other) = (r#"{"a":{"b":"}\"{"}}"#, r#" {"c":[{},{}]}"#);
         let sent = format!("{one}{other}\n{{\"d\"");
         for size in 1..=sent.len() {
-            let (mut objects, mut found) = (Objects::default(), Vec::new());
+            let (mut objects, mut found) = (JsonObjectSplitter::default(), Vec::new());
             for part in sent.as_bytes().chunks(size) {
                 objects.bytes.extend_from_slice(part);
                 found.extend(std::iter::from_fn(|| objects.next()));

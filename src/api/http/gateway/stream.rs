@@ -1,10 +1,10 @@
 //! Gateway calls to server-streaming RPCs. Each response is sent immediately as one line of JSON.
 
 use super::body;
-use super::call::Call;
-use super::codec::{Sent, from_json, to_json};
-use super::refusal::{last_line, refused_stream};
-use super::requests::Requests;
+use super::call::GatewayCall;
+use super::codec::{RequestItem, from_json, to_json};
+use super::error::{stream_error_json, stream_error_response};
+use super::requests::RequestReader;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, Stream, StreamExt as _};
@@ -17,59 +17,63 @@ use tonic::{Status, Streaming};
 
 /// Starts a streaming call and returns its HTTP response. It waits for the first message, so that an early error can
 /// set the HTTP status.
-pub(super) async fn answer(call: Call, body: Body) -> Response {
-    let mut answers = match begun(call, body).await {
-        Ok(answers) => answers,
-        Err(status) => return refused_stream(&status),
+pub(super) async fn respond(call: GatewayCall, body: Body) -> Response {
+    let mut responses = match start_stream(call, body).await {
+        Ok(responses) => responses,
+        Err(status) => return stream_error_response(&status),
     };
-    let first = match answers.next().await {
+    let first = match responses.next().await {
         Ok(first) => first,
-        Err(status) => return refused_stream(&status),
+        Err(status) => return stream_error_response(&status),
     };
-    let rest = stream::unfold(Some(answers), |answers| async move {
-        let mut answers = answers?;
-        match answers.next().await {
-            Ok(line) => Some((line?, Some(answers))),
-            Err(status) => Some((format!("{}\n", last_line(&status)).into_bytes(), None)),
+    let rest = stream::unfold(Some(responses), |responses| async move {
+        let mut responses = responses?;
+        match responses.next().await {
+            Ok(line) => Some((line?, Some(responses))),
+            Err(status) => Some((
+                format!("{}\n", stream_error_json(&status)).into_bytes(),
+                None,
+            )),
         }
     });
     let lines = stream::iter(first).chain(rest).map(Ok::<_, Infallible>);
-    let kind = [(CONTENT_TYPE, "application/json")];
-    (kind, Body::from_stream(lines)).into_response()
+    let content_type = [(CONTENT_TYPE, "application/json")];
+    (content_type, Body::from_stream(lines)).into_response()
 }
 
-async fn begun(call: Call, body: Body) -> Result<Answers, Status> {
-    let kind = call.method.input();
-    let (unread, misread) = oneshot::channel();
-    let requests: Pin<Box<dyn Stream<Item = Sent> + Send>> = if call.method.is_client_streaming() {
-        let requests = Requests::new(kind, body, call.body_bytes_max);
-        Box::pin(stream::unfold(Some((requests, unread)), read))
-    } else {
-        let body = body::whole(body, call.body_bytes_max).await?;
-        Box::pin(stream::iter([Ok(from_json(kind, &body)?)]))
-    };
-    let (mut services, request, path, messages) = call.sending(requests);
+async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, Status> {
+    let descriptor = call.method.input();
+    let (error_sender, request_error) = oneshot::channel();
+    let requests: Pin<Box<dyn Stream<Item = RequestItem> + Send>> =
+        if call.method.is_client_streaming() {
+            let requests = RequestReader::new(descriptor, body, call.body_bytes_max);
+            Box::pin(stream::unfold(Some((requests, error_sender)), next_request))
+        } else {
+            let body = body::read_all(body, call.body_bytes_max).await?;
+            Box::pin(stream::iter([Ok(from_json(descriptor, &body)?)]))
+        };
+    let (mut services, request, path, codec) = call.into_request(requests);
     let Ok(()) = services.ready().await;
-    let answers = services.streaming(request, path, messages).await?;
-    Ok(Answers {
-        answers: answers.into_inner(),
-        misread,
+    let responses = services.streaming(request, path, codec).await?;
+    Ok(JsonLineStream {
+        responses: responses.into_inner(),
+        request_error,
     })
 }
 
 /// State of the request stream: the request reader, and the channel on which a read error is reported. `None` after an
 /// error.
-type Rest = Option<(Requests, oneshot::Sender<Status>)>;
+type ReaderState = Option<(RequestReader, oneshot::Sender<Status>)>;
 
 /// Returns the next request of the stream. A request that cannot be read aborts the stream, after the responses to
 /// earlier requests.
-async fn read(rest: Rest) -> Option<(Sent, Rest)> {
-    let (mut requests, unread) = rest?;
+async fn next_request(state: ReaderState) -> Option<(RequestItem, ReaderState)> {
+    let (mut requests, error_sender) = state?;
     match requests.next().await {
-        Ok(request) => Some((Ok(request?), Some((requests, unread)))),
+        Ok(request) => Some((Ok(request?), Some((requests, error_sender)))),
         Err(status) => {
             // The receiver is gone if the client has disconnected.
-            let _ = unread.send(status.clone());
+            let _ = error_sender.send(status.clone());
             // Yield, so that earlier requests are sent first. Items that are ready together are sent as one batch, and
             // the error would replace that batch.
             tokio::task::yield_now().await;
@@ -79,22 +83,22 @@ async fn read(rest: Rest) -> Option<(Sent, Rest)> {
 }
 
 /// The responses of a streaming call, encoded as lines of JSON.
-struct Answers {
-    answers: Streaming<DynamicMessage>,
+struct JsonLineStream {
+    responses: Streaming<DynamicMessage>,
     /// Receives the error if one of the client's requests cannot be read.
-    misread: oneshot::Receiver<Status>,
+    request_error: oneshot::Receiver<Status>,
 }
 
-impl Answers {
+impl JsonLineStream {
     /// Returns the next response as a line of JSON, or `None` at the end of the stream.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
-        let answer = match self.answers.message().await {
-            Ok(Some(answer)) => answer,
+        let response = match self.responses.message().await {
+            Ok(Some(response)) => response,
             // The service only sees that the request stream broke, so prefer the specific read error.
-            end => return self.misread.try_recv().map_or(end.map(|_| None), Err),
+            end => return self.request_error.try_recv().map_or(end.map(|_| None), Err),
         };
         let mut line = b"{\"result\":".to_vec();
-        to_json(&answer, &mut line)?;
+        to_json(&response, &mut line)?;
         line.extend_from_slice(b"}\n");
         Ok(Some(line))
     }

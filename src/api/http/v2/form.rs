@@ -1,6 +1,6 @@
 //! Parses the parameters of a `/v2/keys` request from its query string and its form body.
 
-use super::error::{INDEX_IS_NO_NUMBER, INVALID_FIELD, INVALID_FORM, KeysError};
+use super::error::{INDEX_NOT_A_NUMBER, INVALID_FIELD, INVALID_FORM, KeysError};
 use super::media_type;
 use crate::api::http::gateway::body;
 use axum::body::Body;
@@ -10,26 +10,26 @@ use std::mem;
 
 /// Parameters of a v2 request as name-value pairs, with those from the body first. If a name occurs twice, the first
 /// value is used.
-pub(super) struct Form(Vec<(String, String)>);
+pub(super) struct FormParams(Vec<(String, String)>);
 
-impl Form {
+impl FormParams {
     /// Reads the parameters from the body and the query string. The body is used only for PUT and POST, and only if it
     /// is URL-encoded.
     pub(super) async fn read(
         head: &Parts,
         body: Body,
         bytes_max: usize,
-    ) -> Result<Form, KeysError> {
+    ) -> Result<FormParams, KeysError> {
         let mut pairs = Vec::new();
         if [Method::PUT, Method::POST].contains(&head.method) {
-            let read = body::whole(body, bytes_max).await;
+            let read = body::read_all(body, bytes_max).await;
             let read = read.map_err(|error| KeysError::new(INVALID_FORM, error.message()))?;
             if is_form(head)? {
                 pairs.extend(parse(&read)?);
             }
         }
         pairs.extend(parse(head.uri.query().unwrap_or_default().as_bytes())?);
-        Ok(Form(pairs))
+        Ok(FormParams(pairs))
     }
 
     /// Moves a parameter's value out of the form, which avoids copying a large value. Returns an empty string if the
@@ -45,46 +45,47 @@ impl Form {
     }
 
     /// Parses an optional boolean parameter, accepting the same spellings as Go.
-    pub(super) fn choice(&self, name: &str) -> Result<Option<bool>, KeysError> {
+    pub(super) fn optional_bool(&self, name: &str) -> Result<Option<bool>, KeysError> {
         match self.text(name) {
             None => Ok(None),
             Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
             Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(Some(false)),
-            Some(_) => Err(invalid(INVALID_FIELD, name)),
+            Some(_) => Err(invalid_value(INVALID_FIELD, name)),
         }
     }
 
-    pub(super) fn switch(&self, name: &str) -> Result<bool, KeysError> {
-        Ok(self.choice(name)?.unwrap_or(false))
+    pub(super) fn bool_or_false(&self, name: &str) -> Result<bool, KeysError> {
+        Ok(self.optional_bool(name)?.unwrap_or(false))
     }
 
     pub(super) fn index(&self, name: &str) -> Result<u64, KeysError> {
         let Some(text) = self.text(name) else {
             return Ok(0);
         };
-        number(text).ok_or_else(|| invalid(INDEX_IS_NO_NUMBER, name))
+        parse_unsigned(text).ok_or_else(|| invalid_value(INDEX_NOT_A_NUMBER, name))
     }
 }
 
 /// Parses a decimal number that consists of digits only, without a sign.
-pub(super) fn number(text: &str) -> Option<u64> {
+pub(super) fn parse_unsigned(text: &str) -> Option<u64> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     digits.then(|| text.parse().ok())?
 }
 
-pub(super) fn invalid(number: u16, name: &str) -> KeysError {
-    KeysError::new(number, format!("invalid value for \"{name}\""))
+pub(super) fn invalid_value(code: u16, name: &str) -> KeysError {
+    KeysError::new(code, format!("invalid value for \"{name}\""))
 }
 
 fn is_form(head: &Parts) -> Result<bool, KeysError> {
-    let kind = head.headers.get(header::CONTENT_TYPE);
-    let Some(kind) = kind.filter(|kind| !kind.is_empty()) else {
+    let content_type = head.headers.get(header::CONTENT_TYPE);
+    let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) else {
         return Ok(false);
     };
-    let kind = String::from_utf8_lossy(kind.as_bytes()).to_ascii_lowercase();
-    let kind = media_type::read(&kind);
-    let kind = kind.map_err(|cause| KeysError::new(INVALID_FORM, format!("mime: {cause}")))?;
-    Ok(kind == "application/x-www-form-urlencoded")
+    let content_type = String::from_utf8_lossy(content_type.as_bytes()).to_ascii_lowercase();
+    let content_type = media_type::parse(&content_type);
+    let content_type =
+        content_type.map_err(|cause| KeysError::new(INVALID_FORM, format!("mime: {cause}")))?;
+    Ok(content_type == "application/x-www-form-urlencoded")
 }
 
 /// Parses URL-encoded name-value pairs. As in etcd, `&` is the only valid separator.
@@ -96,7 +97,7 @@ fn parse(text: &[u8]) -> Result<Vec<(String, String)>, KeysError> {
             return Err(invalid(cause.to_owned()));
         }
         for part in pair.splitn(2, |byte| *byte == b'=') {
-            if let Some(escape) = wrong_escape(part) {
+            if let Some(escape) = find_invalid_escape(part) {
                 let escape = String::from_utf8_lossy(escape);
                 return Err(invalid(format!("invalid URL escape {escape:?}")));
             }
@@ -106,8 +107,8 @@ fn parse(text: &[u8]) -> Result<Vec<(String, String)>, KeysError> {
 }
 
 /// Returns the first `%` that is not followed by two hex digits, together with up to two bytes after it.
-fn wrong_escape(text: &[u8]) -> Option<&[u8]> {
-    let signs = text.iter().enumerate().filter(|(_, byte)| **byte == b'%');
-    let mut escapes = signs.map(|(at, _)| &text[at..text.len().min(at + 3)]);
+fn find_invalid_escape(text: &[u8]) -> Option<&[u8]> {
+    let percents = text.iter().enumerate().filter(|(_, byte)| **byte == b'%');
+    let mut escapes = percents.map(|(at, _)| &text[at..text.len().min(at + 3)]);
     escapes.find(|escape| escape.len() < 3 || !escape[1..].iter().all(u8::is_ascii_hexdigit))
 }

@@ -1,14 +1,14 @@
 //! `/v2/keys`: reads, writes and watches a key or directory by path.
 
 use super::error::{
-    INVALID_FIELD, KeysError, PREVIOUS_VALUE_REQUIRED, TTL_IS_NO_NUMBER, TTL_REQUIRED_ON_REFRESH,
+    INVALID_FIELD, KeysError, PREVIOUS_VALUE_REQUIRED, TTL_NOT_A_NUMBER, TTL_REQUIRED_ON_REFRESH,
     VALUE_ON_REFRESH,
 };
-use super::form::{Form, invalid, number};
-use super::json::{event, found, line, named};
-use super::request::{V2, not_allowed, rest};
-use crate::api::service::v2::Stamp;
-use crate::api::service::v2::watch::Watch;
+use super::form::{FormParams, invalid_value, parse_unsigned};
+use super::json::{action_name, event, get_result, json_line_response};
+use super::request::{V2Handler, decoded_path_suffix, not_allowed};
+use crate::api::service::v2::V2ResponseIndexes;
+use crate::api::service::v2::watch::V2Watch;
 use crate::state::v2::{Action, Conditions, KeyWrite, Method as Write, Scope};
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -19,7 +19,7 @@ use http::{HeaderValue, Method, StatusCode};
 use serde_json::json;
 use std::convert::Infallible;
 
-pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
+pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let write = match head.method {
         Method::GET | Method::HEAD => None,
@@ -28,22 +28,22 @@ pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
         Method::DELETE => Some(Write::Delete),
         _ => return not_allowed("HEAD,GET,PUT,POST,DELETE"),
     };
-    let answered = async {
-        let mut form = Form::read(&head, body, v2.api.v2_body_bytes_max()).await?;
-        let asked = Asked::read(&head, &form)?;
+    let result = async {
+        let mut form = FormParams::read(&head, body, v2.api.v2_body_bytes_max()).await?;
+        let params = KeysParams::read(&head, &form)?;
         match write {
-            Some(method) => v2.write(&head, &mut form, method, asked).await,
-            None => v2.read(&head, asked).await,
+            Some(method) => v2.write(&head, &mut form, method, params).await,
+            None => v2.read(&head, params).await,
         }
     };
-    let answer = answered
+    let response = result
         .await
-        .unwrap_or_else(|error: KeysError| error.answer());
-    v2.marked(answer)
+        .unwrap_or_else(|error: KeysError| error.to_response());
+    v2.with_cluster_id(response)
 }
 
 /// Parameters of a `/v2/keys` request. All of them are validated, even those that the HTTP method does not use.
-struct Asked {
+struct KeysParams {
     scope: Scope,
     previous_index: u64,
     wait_index: u64,
@@ -58,29 +58,29 @@ struct Asked {
     refresh: bool,
 }
 
-impl Asked {
-    fn read(head: &Parts, form: &Form) -> Result<Asked, KeysError> {
+impl KeysParams {
+    fn read(head: &Parts, form: &FormParams) -> Result<KeysParams, KeysError> {
         let previous_index = form.index("prevIndex")?;
         let wait_index = form.index("waitIndex")?;
-        let recursive = form.switch("recursive")?;
-        let scope = Scope::new(rest(head, "/v2/keys"), recursive);
+        let recursive = form.bool_or_false("recursive")?;
+        let scope = Scope::new(decoded_path_suffix(head, "/v2/keys"), recursive);
         let scope = scope.ok_or_else(|| KeysError::new(INVALID_FIELD, "invalid path"))?;
         // Results are always sorted, so `sorted` is only validated.
-        form.switch("sorted")?;
-        let asked = Asked {
+        form.bool_or_false("sorted")?;
+        let params = KeysParams {
             scope,
             previous_index,
             wait_index,
-            wait: form.switch("wait")?,
-            directory: form.switch("dir")?,
-            quorum: form.switch("quorum")?,
-            stream: form.switch("stream")?,
+            wait: form.bool_or_false("wait")?,
+            directory: form.bool_or_false("dir")?,
+            quorum: form.bool_or_false("quorum")?,
+            stream: form.bool_or_false("stream")?,
             no_value: false,
             ttl: None,
             exists: None,
             refresh: false,
         };
-        if asked.wait && head.method != Method::GET {
+        if params.wait && head.method != Method::GET {
             let cause = "\"wait\" can only be used with GET requests";
             return Err(KeysError::new(INVALID_FIELD, cause));
         }
@@ -88,12 +88,13 @@ impl Asked {
             let cause = "\"prevValue\" cannot be empty";
             return Err(KeysError::new(PREVIOUS_VALUE_REQUIRED, cause));
         }
-        let no_value = form.switch("noValueOnSuccess")?;
+        let no_value = form.bool_or_false("noValueOnSuccess")?;
         let ttl = form.text("ttl").filter(|ttl| !ttl.is_empty());
-        let ttl = ttl.map(|ttl| number(ttl).ok_or_else(|| invalid(TTL_IS_NO_NUMBER, "ttl")));
+        let ttl = ttl
+            .map(|ttl| parse_unsigned(ttl).ok_or_else(|| invalid_value(TTL_NOT_A_NUMBER, "ttl")));
         let ttl = ttl.transpose()?;
-        let exists = choice(form, "prevExist")?;
-        let refresh = choice(form, "refresh")?.unwrap_or(false);
+        let exists = optional_bool_unquoted(form, "prevExist")?;
+        let refresh = optional_bool_unquoted(form, "refresh")?.unwrap_or(false);
         if refresh && form.text("value").is_some_and(|value| !value.is_empty()) {
             let cause = "A value was provided on a refresh";
             return Err(KeysError::new(VALUE_ON_REFRESH, cause));
@@ -101,40 +102,43 @@ impl Asked {
         if refresh && ttl.is_none() {
             return Err(KeysError::new(TTL_REQUIRED_ON_REFRESH, "No TTL value set"));
         }
-        Ok(Asked {
+        Ok(KeysParams {
             no_value,
             ttl,
             exists,
             refresh,
-            ..asked
+            ..params
         })
     }
 }
 
-impl V2 {
+impl V2Handler {
     async fn write(
         &self,
         head: &Parts,
-        form: &mut Form,
+        form: &mut FormParams,
         method: Write,
-        asked: Asked,
+        params: KeysParams,
     ) -> Result<Response, KeysError> {
         let write = KeyWrite {
             method,
-            path: asked.scope.path,
-            slash: asked.scope.slash,
+            path: params.scope.path,
+            slash: params.scope.slash,
             value: form.take("value").into(),
-            directory: asked.directory,
-            recursive: asked.scope.recursive,
-            expires: asked.ttl.map(|ttl| self.api.v2_end(ttl)),
-            refresh: asked.refresh,
+            directory: params.directory,
+            recursive: params.scope.recursive,
+            expires: params.ttl.map(|ttl| self.api.v2_expiry_time(ttl)),
+            refresh: params.refresh,
             conditions: Conditions {
-                exists: asked.exists,
+                exists: params.exists,
                 value: form.take("prevValue").into(),
-                index: asked.previous_index,
+                index: params.previous_index,
             },
         };
-        let (change, reads, stamp) = self.api.v2_write(&self.ask(head), write).await?;
+        let (change, may_read_previous, indexes) = self
+            .api
+            .v2_write(&self.request_context(head), write)
+            .await?;
         let is_new = match change.action {
             Action::Create => true,
             Action::Set => change.previous.is_none(),
@@ -145,28 +149,44 @@ impl V2 {
         } else {
             StatusCode::OK
         };
-        let body = match asked.no_value && !change.action.ends() {
-            true => json!({ "action": named(change.action) }),
-            false => event(&self.api, &change, reads),
+        let body = match params.no_value && !change.action.is_removal() {
+            true => json!({ "action": action_name(change.action) }),
+            false => event(&self.api, &change, may_read_previous),
         };
-        Ok(stamped(line(status, &body), stamp))
+        Ok(with_index_headers(
+            json_line_response(status, &body),
+            indexes,
+        ))
     }
 
-    async fn read(&self, head: &Parts, asked: Asked) -> Result<Response, KeysError> {
-        let ask = self.ask(head);
-        if asked.wait && !asked.quorum {
-            let index = Some(asked.wait_index).filter(|index| *index != 0);
-            let watch = self.api.v2_watch(&ask, asked.scope, index).await?;
-            return Ok(self.watched(watch, asked.stream));
+    async fn read(&self, head: &Parts, params: KeysParams) -> Result<Response, KeysError> {
+        let request_context = self.request_context(head);
+        if params.wait && !params.quorum {
+            let index = Some(params.wait_index).filter(|index| *index != 0);
+            let watch = self
+                .api
+                .v2_watch(&request_context, params.scope, index)
+                .await?;
+            return Ok(self.watch_response(watch, params.stream));
         }
-        let (shown, stamp) = self.api.v2_read(&ask, &asked.scope, asked.quorum).await?;
-        let body = found(&self.api, &shown);
-        Ok(stamped(line(StatusCode::OK, &body), stamp))
+        let (tree, indexes) = self
+            .api
+            .v2_read(&request_context, &params.scope, params.quorum)
+            .await?;
+        let body = get_result(&self.api, &tree);
+        Ok(with_index_headers(
+            json_line_response(StatusCode::OK, &body),
+            indexes,
+        ))
     }
 
     /// Builds the response of a watch. The headers are sent immediately. The body carries the first change or, for a
     /// streaming watch, one line per change.
-    fn watched(&self, (watch, stamp): (Watch, Stamp), goes_on: bool) -> Response {
+    fn watch_response(
+        &self,
+        (watch, indexes): (V2Watch, V2ResponseIndexes),
+        is_streaming: bool,
+    ) -> Response {
         let api = std::sync::Arc::clone(&self.api);
         let changes = stream::unfold((Some(watch), api), move |(watch, api)| async move {
             let mut watch = watch?;
@@ -174,30 +194,30 @@ impl V2 {
             let text = format!("{}\n", event(&api, &change, true));
             Some((
                 Ok::<_, Infallible>(text),
-                (Some(watch).filter(|_| goes_on), api),
+                (Some(watch).filter(|_| is_streaming), api),
             ))
         });
-        let mut answer = line(StatusCode::OK, &json!(null));
-        *answer.body_mut() = Body::from_stream(changes);
-        answer.headers_mut().remove(http::header::CONTENT_LENGTH);
-        stamped(answer, stamp)
+        let mut response = json_line_response(StatusCode::OK, &json!(null));
+        *response.body_mut() = Body::from_stream(changes);
+        response.headers_mut().remove(http::header::CONTENT_LENGTH);
+        with_index_headers(response, indexes)
     }
 }
 
 /// Parses an optional boolean parameter whose name etcd does not quote in the error message.
-fn choice(form: &Form, name: &str) -> Result<Option<bool>, KeysError> {
+fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>, KeysError> {
     let invalid = |_| KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
-    form.choice(name).map_err(invalid)
+    form.optional_bool(name).map_err(invalid)
 }
 
-fn stamped(mut answer: Response, stamp: Stamp) -> Response {
-    let headers = answer.headers_mut();
+fn with_index_headers(mut response: Response, indexes: V2ResponseIndexes) -> Response {
+    let headers = response.headers_mut();
     for (name, number) in [
-        ("x-etcd-index", stamp.index),
-        ("x-raft-index", stamp.raft_index),
-        ("x-raft-term", stamp.raft_term),
+        ("x-etcd-index", indexes.index),
+        ("x-raft-index", indexes.raft_index),
+        ("x-raft-term", indexes.raft_term),
     ] {
         headers.insert(name, HeaderValue::from(number));
     }
-    answer
+    response
 }

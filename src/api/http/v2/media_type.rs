@@ -7,27 +7,27 @@ use std::collections::BTreeMap;
 ///
 /// # Errors
 /// Returns etcd's error text if the header is malformed.
-pub(super) fn read(header: &str) -> Result<&str, &'static str> {
-    let (kind, _) = header.split_once(';').unwrap_or((header, ""));
-    let mut rest = &header[kind.len()..];
-    let kind = kind.trim();
-    check(kind)?;
+pub(super) fn parse(header: &str) -> Result<&str, &'static str> {
+    let (media_type, _) = header.split_once(';').unwrap_or((header, ""));
+    let mut rest = &header[media_type.len()..];
+    let media_type = media_type.trim();
+    check_media_type(media_type)?;
     let mut known = BTreeMap::new();
     while !rest.trim_matches([' ', '\t', ';']).is_empty() {
-        let (name, value, behind) = parameter(rest).ok_or("invalid media parameter")?;
+        let (name, value, remainder) = parameter(rest).ok_or("invalid media parameter")?;
         if known
             .insert(name, value)
             .is_some_and(|before| before != value)
         {
             return Err("duplicate parameter name");
         }
-        rest = behind;
+        rest = remainder;
     }
-    Ok(kind)
+    Ok(media_type)
 }
 
-fn check(kind: &str) -> Result<(), &'static str> {
-    let (name, rest) = token(kind);
+fn check_media_type(media_type: &str) -> Result<(), &'static str> {
+    let (name, rest) = token(media_type);
     if name.is_empty() {
         return Err("no media type");
     }
@@ -52,9 +52,9 @@ fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     }
     if let Some(quoted) = value.strip_prefix('"') {
         let mut is_escaped = false;
-        let end = quoted.find(|sign| {
-            let ends = sign == '"' && !is_escaped;
-            is_escaped = sign == '\\' && !is_escaped;
+        let end = quoted.find(|character| {
+            let ends = character == '"' && !is_escaped;
+            is_escaped = character == '\\' && !is_escaped;
             ends
         })?;
         return Some((name, &quoted[..end], &quoted[end + 1..]));
@@ -65,16 +65,17 @@ fn parameter(text: &str) -> Option<(&str, &str, &str)> {
 
 /// Splits `text` into its leading MIME token and the remaining text.
 fn token(text: &str) -> (&str, &str) {
-    let is_sign = |sign: char| !sign.is_ascii_graphic() || "()<>@,;:\\\"/[]?=".contains(sign);
-    text.split_at(text.find(is_sign).unwrap_or(text.len()))
+    let is_separator =
+        |character: char| !character.is_ascii_graphic() || "()<>@,;:\\\"/[]?=".contains(character);
+    text.split_at(text.find(is_separator).unwrap_or(text.len()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::read;
+    use super::parse;
 
     #[test]
-    fn what_is_broken_is_refused() {
+    fn malformed_content_type_is_rejected() {
         for (header, read_as) in [
             ("text/plain", Ok("text/plain")),
             ("text/plain; charset=utf-8; ", Ok("text/plain")),
@@ -90,7 +91,7 @@ mod tests {
             ("a/b; c=d; c=e", Err("duplicate parameter name")),
             ("a/b; c=d; c=d", Ok("a/b")),
         ] {
-            assert_eq!(read(header), read_as, "{header}");
+            assert_eq!(parse(header), read_as, "{header}");
         }
     }
 }

@@ -19,28 +19,28 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::any;
 use http::StatusCode;
-use request::V2;
+use request::V2Handler;
 use std::sync::Arc;
 
 pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
-    let v2 = V2 { api, auth };
+    let v2 = V2Handler { api, auth };
     Router::new()
-        .route("/v2/keys", any(keys::answer))
-        .route("/v2/keys/", any(keys::answer))
-        .route("/v2/keys/{*key}", any(keys::answer))
-        .route("/v2/auth/enable", any(auth::answer))
-        .route("/v2/auth/users", any(users::answer))
-        .route("/v2/auth/users/", any(users::answer))
-        .route("/v2/auth/users/{*name}", any(users::answer))
-        .route("/v2/auth/roles", any(users::answer))
-        .route("/v2/auth/roles/", any(users::answer))
-        .route("/v2/auth/roles/{*name}", any(users::answer))
+        .route("/v2/keys", any(keys::handle))
+        .route("/v2/keys/", any(keys::handle))
+        .route("/v2/keys/{*key}", any(keys::handle))
+        .route("/v2/auth/enable", any(auth::handle))
+        .route("/v2/auth/users", any(users::handle))
+        .route("/v2/auth/users/", any(users::handle))
+        .route("/v2/auth/users/{*name}", any(users::handle))
+        .route("/v2/auth/roles", any(users::handle))
+        .route("/v2/auth/roles/", any(users::handle))
+        .route("/v2/auth/roles/{*name}", any(users::handle))
         .route("/v2/machines", any(members::machines))
         .route("/v2/members", any(members::members))
         .route("/v2/members/", any(members::members))
         .route("/v2/members/leader", any(members::leader))
-        .route("/v2/members/{*other}", any(members::other))
-        .route("/v2/stats/self", any(members::own_statistics))
+        .route("/v2/members/{*other}", any(members::unknown_member_path))
+        .route("/v2/stats/self", any(members::self_statistics))
         .route("/v2/stats/leader", any(members::leader_statistics))
         .route("/v2/stats/store", any(members::store_statistics))
         .route_layer(from_fn_with_state(v2.clone(), hold_until_caught_up))
@@ -48,10 +48,14 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
 }
 
 /// Middleware that delays a request until the starting member has caught up with the cluster.
-async fn hold_until_caught_up(State(v2): State<V2>, request: Request, next: Next) -> Response {
+async fn hold_until_caught_up(
+    State(v2): State<V2Handler>,
+    request: Request,
+    next: Next,
+) -> Response {
     match v2.api.hold_until_caught_up(v2.api.v2_deadline()).await {
         Ok(()) => next.run(request).await,
-        Err(cause) => error::message(
+        Err(cause) => error::error_message(
             StatusCode::SERVICE_UNAVAILABLE,
             &format!("etcdserver: {cause}"),
         ),

@@ -1,13 +1,13 @@
 //! `/v2/auth/users` and `/v2/auth/roles`: lists, reads, changes and deletes v2 users and roles.
 
-use super::auth::empty;
-use super::error::message;
+use super::auth::empty_response;
+use super::error::error_message;
 use super::json;
-use super::request::{V2, is_get, not_allowed, rest};
-use crate::api::http::answer;
+use super::request::{V2Handler, decoded_path_suffix, is_get, not_allowed};
 use crate::api::http::gateway::body;
-use crate::api::service::v2::{Ask, V2Error};
-use crate::state::v2::{AuthAnswer, AuthChange, Role, RoleChange, UserChange};
+use crate::api::http::response;
+use crate::api::service::v2::{V2Error, V2RequestContext};
+use crate::state::v2::{AuthChange, AuthChangeResponse, Role, RoleChange, UserChange};
 use crate::state::{RoleName, UserName};
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -19,156 +19,211 @@ const USERS: &str = "/v2/auth/users";
 const ROLES: &str = "/v2/auth/roles";
 
 /// Error of a request about v2 users or roles.
-enum Wrong {
+enum AuthRequestError {
     /// The URL path is not a valid user or role name.
-    Path,
+    InvalidPath,
     /// The request body is invalid, for the given reason.
-    Body(&'static str),
+    InvalidBody(&'static str),
     /// The service rejected the request or failed to execute it.
-    Said(V2Error),
+    Service(V2Error),
 }
 
-impl<E: Into<V2Error>> From<E> for Wrong {
-    fn from(error: E) -> Wrong {
-        Wrong::Said(error.into())
+impl<E: Into<V2Error>> From<E> for AuthRequestError {
+    fn from(error: E) -> AuthRequestError {
+        AuthRequestError::Service(error.into())
     }
 }
 
-pub(super) async fn answer(State(v2): State<V2>, request: Request) -> Response {
+pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let is_users = head.uri.path().starts_with(USERS);
     let prefix = if is_users { USERS } else { ROLES };
-    let name = String::from_utf8(rest(&head, prefix));
+    let name = String::from_utf8(decoded_path_suffix(&head, prefix));
     let name = name
         .as_deref()
         .ok()
         .map(|name| name.strip_prefix('/').unwrap_or(name));
-    let ask = v2.ask(&head);
-    let answered = match name {
+    let context = v2.request_context(&head);
+    let result = match name {
         Some("") if !is_get(&head) => return not_allowed("GET"),
-        Some("") if is_users => v2.users(&ask).await,
-        Some("") => v2.roles(&ask).await,
+        Some("") if is_users => v2.users(&context).await,
+        Some("") => v2.roles(&context).await,
         Some(name) if !name.contains('/') => match (head.method, is_users) {
-            (Method::GET, true) => v2.user(&ask, name.into()).await,
-            (Method::GET, false) => v2.role(&ask, name.into()).await,
-            (Method::PUT, true) => v2.put_user(&ask, name, body).await,
-            (Method::PUT, false) => v2.put_role(&ask, name, body).await,
-            (Method::DELETE, true) => v2.change(&ask, AuthChange::DeleteUser(name.into())).await,
-            (Method::DELETE, false) => v2.change(&ask, AuthChange::DeleteRole(name.into())).await,
+            (Method::GET, true) => v2.user(&context, name.into()).await,
+            (Method::GET, false) => v2.role(&context, name.into()).await,
+            (Method::PUT, true) => v2.put_user(&context, name, body).await,
+            (Method::PUT, false) => v2.put_role(&context, name, body).await,
+            (Method::DELETE, true) => {
+                v2.change(&context, AuthChange::DeleteUser(name.into()))
+                    .await
+            }
+            (Method::DELETE, false) => {
+                v2.change(&context, AuthChange::DeleteRole(name.into()))
+                    .await
+            }
             _ => return not_allowed("GET,PUT,DELETE"),
         },
-        Some(_) | None => Err(Wrong::Path),
+        Some(_) | None => Err(AuthRequestError::InvalidPath),
     };
-    match answered {
-        Ok(answer) => v2.marked(answer),
-        Err(Wrong::Said(error)) => v2.about_auth(&error),
-        Err(Wrong::Path) => message(StatusCode::BAD_REQUEST, "Invalid path"),
-        Err(Wrong::Body(text)) => v2.marked(message(StatusCode::BAD_REQUEST, text)),
+    match result {
+        Ok(response) => v2.with_cluster_id(response),
+        Err(AuthRequestError::Service(error)) => v2.auth_failure_response(&error),
+        Err(AuthRequestError::InvalidPath) => {
+            error_message(StatusCode::BAD_REQUEST, "Invalid path")
+        }
+        Err(AuthRequestError::InvalidBody(text)) => {
+            v2.with_cluster_id(error_message(StatusCode::BAD_REQUEST, text))
+        }
     }
 }
 
-impl V2 {
-    async fn users(&self, ask: &Ask) -> Result<Response, Wrong> {
-        let users = self.api.v2_look(ask, |v2, caller| v2.users(caller)).await?;
-        let shown = users.iter().map(|(name, roles)| json::user(name, roles));
-        let shown: Vec<Value> = shown.collect();
-        // An empty list is encoded as `null`, like a nil slice in Go.
-        let shown = Some(shown).filter(|shown| !shown.is_empty());
-        Ok(answer::json(StatusCode::OK, &object!({ "users": shown })))
-    }
-
-    async fn roles(&self, ask: &Ask) -> Result<Response, Wrong> {
-        let roles = self.api.v2_look(ask, |v2, caller| v2.roles(caller)).await?;
-        let shown = roles.iter().map(|(name, role)| json::role(name, role));
-        let shown: Vec<Value> = shown.collect();
-        Ok(answer::json(StatusCode::OK, &object!({ "roles": shown })))
-    }
-
-    async fn user(&self, ask: &Ask, name: UserName) -> Result<Response, Wrong> {
-        let look = self
+impl V2Handler {
+    async fn users(&self, context: &V2RequestContext) -> Result<Response, AuthRequestError> {
+        let users = self
             .api
-            .v2_look(ask, |v2, caller| v2.user_named(caller, &name));
-        let (name, roles) = look.await?;
-        Ok(answer::json(StatusCode::OK, &json::user(&name, &roles)))
+            .v2_read_auth_state(context, |v2, caller| v2.users(caller))
+            .await?;
+        let encoded = users.iter().map(|(name, roles)| json::user(name, roles));
+        let encoded: Vec<Value> = encoded.collect();
+        // An empty list is encoded as `null`, like a nil slice in Go.
+        let encoded = Some(encoded).filter(|encoded| !encoded.is_empty());
+        Ok(response::json(
+            StatusCode::OK,
+            &object!({ "users": encoded }),
+        ))
     }
 
-    async fn role(&self, ask: &Ask, name: RoleName) -> Result<Response, Wrong> {
-        let look = self.api.v2_look(ask, |v2, caller| v2.role(caller, &name));
-        let role = look.await?;
-        Ok(answer::json(StatusCode::OK, &json::role(&name, &role)))
+    async fn roles(&self, context: &V2RequestContext) -> Result<Response, AuthRequestError> {
+        let roles = self
+            .api
+            .v2_read_auth_state(context, |v2, caller| v2.roles(caller))
+            .await?;
+        let encoded = roles.iter().map(|(name, role)| json::role(name, role));
+        let encoded: Vec<Value> = encoded.collect();
+        Ok(response::json(
+            StatusCode::OK,
+            &object!({ "roles": encoded }),
+        ))
     }
 
-    async fn put_user(&self, ask: &Ask, name: &str, body: Body) -> Result<Response, Wrong> {
-        let (change, password) = match user_in(&self.body(body).await, name) {
+    async fn user(
+        &self,
+        context: &V2RequestContext,
+        name: UserName,
+    ) -> Result<Response, AuthRequestError> {
+        let read_result = self
+            .api
+            .v2_read_auth_state(context, |v2, caller| v2.user_named(caller, &name));
+        let (name, roles) = read_result.await?;
+        Ok(response::json(StatusCode::OK, &json::user(&name, &roles)))
+    }
+
+    async fn role(
+        &self,
+        context: &V2RequestContext,
+        name: RoleName,
+    ) -> Result<Response, AuthRequestError> {
+        let read_result = self
+            .api
+            .v2_read_auth_state(context, |v2, caller| v2.role(caller, &name));
+        let role = read_result.await?;
+        Ok(response::json(StatusCode::OK, &json::role(&name, &role)))
+    }
+
+    async fn put_user(
+        &self,
+        context: &V2RequestContext,
+        name: &str,
+        body: Body,
+    ) -> Result<Response, AuthRequestError> {
+        let (change, password) = match parse_user_change(&self.read_json_body(body).await, name) {
             Ok(read) => read,
-            Err(text) => return self.refuse(ask, text).await,
+            Err(text) => return self.reject_invalid_body(context, text).await,
         };
         let password = match password.is_empty() {
             true => None,
-            false => Some(self.api.v2_hash(ask, password).await?),
+            false => Some(self.api.v2_hash_password(context, password).await?),
         };
         let change = UserChange { password, ..change };
-        self.change(ask, AuthChange::PutUser(change)).await
+        self.change(context, AuthChange::PutUser(change)).await
     }
 
-    async fn put_role(&self, ask: &Ask, name: &str, body: Body) -> Result<Response, Wrong> {
-        match role_in(&self.body(body).await, name) {
-            Ok(change) => self.change(ask, AuthChange::PutRole(change)).await,
-            Err(text) => self.refuse(ask, text).await,
+    async fn put_role(
+        &self,
+        context: &V2RequestContext,
+        name: &str,
+        body: Body,
+    ) -> Result<Response, AuthRequestError> {
+        match parse_role_change(&self.read_json_body(body).await, name) {
+            Ok(change) => self.change(context, AuthChange::PutRole(change)).await,
+            Err(text) => self.reject_invalid_body(context, text).await,
         }
     }
 
-    async fn change(&self, ask: &Ask, change: AuthChange) -> Result<Response, Wrong> {
-        let (is_new, shown) = match self.api.v2_change(ask, change).await? {
-            AuthAnswer::Done => return Ok(empty()),
-            AuthAnswer::User(name, roles, is_new) => {
+    async fn change(
+        &self,
+        context: &V2RequestContext,
+        change: AuthChange,
+    ) -> Result<Response, AuthRequestError> {
+        let (is_new, encoded) = match self.api.v2_change_auth(context, change).await? {
+            AuthChangeResponse::Done => return Ok(empty_response()),
+            AuthChangeResponse::User(name, roles, is_new) => {
                 let roles = roles.map(|roles| roles.into_iter().map(|role| role.0).collect());
                 let roles: Option<Vec<String>> = roles;
                 (is_new, object!({ "user": name.as_str(), "roles": roles }))
             }
-            AuthAnswer::Role(name, role, is_new) => (is_new, json::role(&name, &role)),
+            AuthChangeResponse::Role(name, role, is_new) => (is_new, json::role(&name, &role)),
         };
         let status = if is_new {
             StatusCode::CREATED
         } else {
             StatusCode::OK
         };
-        Ok(answer::json(status, &shown))
+        Ok(response::json(status, &encoded))
     }
 
     /// Rejects an invalid body. Only administrators see the reason. Other callers get the permission error.
-    async fn refuse(&self, ask: &Ask, text: &'static str) -> Result<Response, Wrong> {
+    async fn reject_invalid_body(
+        &self,
+        context: &V2RequestContext,
+        text: &'static str,
+    ) -> Result<Response, AuthRequestError> {
         self.api
-            .v2_look(ask, |v2, caller| v2.check_admin(caller))
+            .v2_read_auth_state(context, |v2, caller| v2.check_admin(caller))
             .await?;
-        Err(Wrong::Body(text))
+        Err(AuthRequestError::InvalidBody(text))
     }
 
     /// Reads the first JSON value of a body. Returns `None` if the body has no valid value or is too large.
-    async fn body(&self, body: Body) -> Option<Value> {
-        let read = body::whole(body, self.api.v2_body_bytes_max()).await.ok()?;
+    async fn read_json_body(&self, body: Body) -> Option<Value> {
+        let read = body::read_all(body, self.api.v2_body_bytes_max())
+            .await
+            .ok()?;
         let mut values = serde_json::Deserializer::from_slice(&read).into_iter();
         values.next()?.ok()
     }
 }
 
-const NO_JSON: &str = "Invalid JSON in request body.";
+const INVALID_JSON: &str = "Invalid JSON in request body.";
 
 /// Parses a user update from a request body. Also returns the plaintext password, which is empty if the body has none.
-fn user_in(body: &Option<Value>, name: &str) -> Result<(UserChange, String), &'static str> {
-    let body = body.as_ref().ok_or(NO_JSON)?;
+fn parse_user_change(
+    body: &Option<Value>,
+    name: &str,
+) -> Result<(UserChange, String), &'static str> {
+    let body = body.as_ref().ok_or(INVALID_JSON)?;
     let roles = |field| -> Result<Option<Vec<RoleName>>, &'static str> {
-        let names = texts(body, field)?;
+        let names = string_list_field(body, field)?;
         Ok(names.map(|names| names.into_iter().map(RoleName).collect()))
     };
     let change = UserChange {
-        name: text(body, "user")?.into(),
+        name: string_field(body, "user")?.into(),
         password: None,
         roles: roles("roles")?,
         grant: roles("grant")?.unwrap_or_default(),
         revoke: roles("revoke")?.unwrap_or_default(),
     };
-    let password = text(body, "password")?;
+    let password = string_field(body, "password")?;
     if change.name.as_str() != name {
         return Err("User JSON name does not match the name in the URL");
     }
@@ -180,33 +235,33 @@ fn user_in(body: &Option<Value>, name: &str) -> Result<(UserChange, String), &'s
 }
 
 /// Parses a role update from a request body.
-fn role_in(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str> {
-    let body = body.as_ref().ok_or(NO_JSON)?;
+fn parse_role_change(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str> {
+    let body = body.as_ref().ok_or(INVALID_JSON)?;
     let patterns = |field| -> Result<Role, &'static str> {
         let permissions = object(body, field)?;
         let kv = object(permissions, "kv")?;
         Ok(Role {
-            read: texts(kv, "read")?,
-            write: texts(kv, "write")?,
+            read: string_list_field(kv, "read")?,
+            write: string_list_field(kv, "write")?,
         })
     };
-    let says = |role: &Role| {
+    let has_patterns = |role: &Role| {
         role.read
             .iter()
             .chain(&role.write)
             .any(|list| !list.is_empty())
     };
     let change = RoleChange {
-        name: text(body, "role")?.into(),
+        name: string_field(body, "role")?.into(),
         patterns: patterns("permissions")?,
-        grant: Some(patterns("grant")?).filter(says),
-        revoke: Some(patterns("revoke")?).filter(says),
+        grant: Some(patterns("grant")?).filter(has_patterns),
+        revoke: Some(patterns("revoke")?).filter(has_patterns),
     };
     if change.name.as_str() != name {
         return Err("Role JSON name does not match the name in the URL");
     }
     let changes = change.grant.is_some() || change.revoke.is_some();
-    if changes && says(&change.patterns) {
+    if changes && has_patterns(&change.patterns) {
         return Err("Role JSON contains both permissions and grant/revoke");
     }
     Ok(change)
@@ -216,44 +271,47 @@ fn role_in(body: &Option<Value>, name: &str) -> Result<RoleChange, &'static str>
 fn field<'v>(value: &'v Value, name: &str) -> Result<&'v Value, &'static str> {
     match value {
         Value::Object(fields) => {
-            let alike = || {
+            let ignoring_case = || {
                 fields
                     .iter()
                     .find(|(key, _)| key.eq_ignore_ascii_case(name))
                     .map(|(_, value)| value)
             };
-            Ok(fields.get(name).or_else(alike).unwrap_or(&Value::Null))
+            Ok(fields
+                .get(name)
+                .or_else(ignoring_case)
+                .unwrap_or(&Value::Null))
         }
         Value::Null => Ok(&Value::Null),
-        _ => Err(NO_JSON),
+        _ => Err(INVALID_JSON),
     }
 }
 
 fn object<'v>(value: &'v Value, name: &str) -> Result<&'v Value, &'static str> {
     let found = field(value, name)?;
-    let fits = found.is_null() || found.is_object();
-    fits.then_some(found).ok_or(NO_JSON)
+    let is_valid = found.is_null() || found.is_object();
+    is_valid.then_some(found).ok_or(INVALID_JSON)
 }
 
-fn text(value: &Value, name: &str) -> Result<String, &'static str> {
+fn string_field(value: &Value, name: &str) -> Result<String, &'static str> {
     match field(value, name)? {
         Value::Null => Ok(String::new()),
         Value::String(text) => Ok(text.clone()),
-        _ => Err(NO_JSON),
+        _ => Err(INVALID_JSON),
     }
 }
 
-fn texts(value: &Value, name: &str) -> Result<Option<Vec<String>>, &'static str> {
+fn string_list_field(value: &Value, name: &str) -> Result<Option<Vec<String>>, &'static str> {
     match field(value, name)? {
         Value::Null => Ok(None),
         Value::Array(list) => {
             let texts = list.iter().map(|text| match text {
                 Value::String(text) => Ok(text.clone()),
                 Value::Null => Ok(String::new()),
-                _ => Err(NO_JSON),
+                _ => Err(INVALID_JSON),
             });
             texts.collect::<Result<_, _>>().map(Some)
         }
-        _ => Err(NO_JSON),
+        _ => Err(INVALID_JSON),
     }
 }

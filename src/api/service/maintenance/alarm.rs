@@ -3,11 +3,11 @@
 use crate::api::service::Api;
 use crate::api::service::call::Call;
 use crate::api::service::error::ApiError;
-use crate::api::service::identity::Resolved;
+use crate::api::service::identity::ResolvedCaller;
 use crate::node::View;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
-use crate::state::{Alarm, AlarmChange, ApplyError, Gate, MemberOp, Op};
+use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, MemberOp, Op};
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
@@ -17,8 +17,9 @@ impl Api {
         call: &Call,
         message: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
-        view.state.pass(const { Gate::of("Alarm") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
+        view.state
+            .check_requirement(const { AuthRequirement::of("Alarm") }, &caller)?;
         let alarm = alarm_from_pb(message.alarm);
         let change = match AlarmAction::try_from(message.action) {
             Ok(AlarmAction::Activate) => alarm.map(|alarm| (alarm, true)),
@@ -27,13 +28,14 @@ impl Api {
                 // As in etcd, list the alarms of all members, regardless of the member id in the request.
                 return Ok(pb::AlarmResponse {
                     header: Some(self.view_header(&view)),
-                    alarms: sounding(&view, alarm),
+                    alarms: active_alarms(&view, alarm),
                 });
             }
         };
         let Some((alarm, active)) = change else {
             // The request names no known alarm, so nothing changes, as in etcd. It still requires admin permission.
-            view.state.pass(Gate::Admin, &caller)?;
+            view.state
+                .check_requirement(AuthRequirement::Admin, &caller)?;
             let header = Some(self.view_header(&view));
             return Ok(pb::AlarmResponse {
                 header,
@@ -45,7 +47,7 @@ impl Api {
             alarm,
             active,
         };
-        let sounded = sounds(&view, change.id, alarm);
+        let was_active = member_has_alarm(&view, change.id, alarm);
         let (header, _) = self
             .write(call, Op::Member(MemberOp::Alarm(change)))
             .await?;
@@ -53,7 +55,7 @@ impl Api {
             member_id: change.id,
             alarm: alarm_to_pb(alarm) as i32,
         };
-        let alarms = if active || sounded {
+        let alarms = if active || was_active {
             vec![changed]
         } else {
             Vec::new()
@@ -77,7 +79,7 @@ impl Api {
             return Ok(());
         }
         let id = config.member_id;
-        if !sounds(view, id, Alarm::NoSpace) {
+        if !member_has_alarm(view, id, Alarm::NoSpace) {
             tracing::warn!(
                 bytes = status.db_size_in_use,
                 quota = config.quota_bytes,
@@ -92,7 +94,7 @@ impl Api {
 }
 
 /// Returns the active alarms of all members, optionally only those of one `kind`.
-pub(super) fn sounding(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
+pub(super) fn active_alarms(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
     let alarms = view.state.alarms();
     alarms
         .filter(|(_, alarm)| kind.is_none_or(|kind| kind == *alarm))
@@ -103,7 +105,7 @@ pub(super) fn sounding(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember>
         .collect()
 }
 
-fn sounds(view: &View, id: u64, alarm: Alarm) -> bool {
+fn member_has_alarm(view: &View, id: u64, alarm: Alarm) -> bool {
     let mut alarms = view.state.alarms();
-    alarms.any(|sounding| sounding == (id, alarm))
+    alarms.any(|active| active == (id, alarm))
 }

@@ -7,7 +7,7 @@ use crate::api::service::call::Call;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
-use crate::state::Gate;
+use crate::state::AuthRequirement;
 
 impl Api {
     pub(in crate::api) async fn downgrade(
@@ -15,9 +15,9 @@ impl Api {
         call: &Call,
         message: pb::DowngradeRequest,
     ) -> Result<pb::DowngradeResponse, ApiError> {
-        self.administrators(call, const { Gate::of("Downgrade") })
+        self.authorise_admin(call, const { AuthRequirement::of("Downgrade") })
             .await?;
-        let refusal = match DowngradeAction::try_from(message.action) {
+        let error = match DowngradeAction::try_from(message.action) {
             Ok(DowngradeAction::Validate | DowngradeAction::Enable) => {
                 if is_version(&message.version) {
                     RequestError::NoLowerVersion
@@ -28,7 +28,7 @@ impl Api {
             Ok(DowngradeAction::Cancel) => RequestError::NoDowngrade,
             Err(_) => RequestError::UnknownMethod,
         };
-        Err(refusal.into())
+        Err(error.into())
     }
 }
 
@@ -45,7 +45,7 @@ mod tests {
     use super::is_version;
 
     #[test]
-    fn a_version_has_two_numbers_or_is_a_semantic_one() {
+    fn downgrade_target_must_be_major_minor_or_semver() {
         for good in ["3.5", "3.5.0", "3.5.0-rc.1", "3.5.0+debian.1"] {
             assert!(is_version(good), "{good}");
         }

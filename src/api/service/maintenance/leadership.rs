@@ -4,7 +4,7 @@ use crate::api::service::Api;
 use crate::api::service::call::Call;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
-use crate::state::{Gate, MemberRole};
+use crate::state::{AuthRequirement, MemberRole};
 
 impl Api {
     /// Transfers leadership, and responds once this member sees the target as the leader. This member must be the
@@ -16,7 +16,7 @@ impl Api {
         message: pb::MoveLeaderRequest,
     ) -> Result<pb::MoveLeaderResponse, ApiError> {
         let view = self
-            .administrators(call, const { Gate::of("MoveLeader") })
+            .authorise_admin(call, const { AuthRequirement::of("MoveLeader") })
             .await?;
         self.node.check_leads()?;
         let to = message.target_id;

@@ -7,44 +7,44 @@ mod leadership;
 use super::Api;
 use super::call::Call;
 use super::error::ApiError;
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
 use crate::node::{Backup, NodeError, View};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::platform::Background;
-use crate::state::{Gate, Version};
-use alarm::sounding;
+use crate::platform::BackgroundPool;
+use crate::state::{AuthRequirement, Version};
+use alarm::active_alarms;
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 /// Maximum number of backup bytes in one response message. Clients may not accept larger messages.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Number of election timeouts that a backup waits for a quorum while auth is disabled. After that, the member backs up
 /// its local state.
-const ELECTIONS_FOR_A_MAJORITY: u32 = 3;
+const QUORUM_WAIT_ELECTIONS: u32 = 3;
 
 /// A backup that is being streamed to a client in chunks.
-pub(in crate::api) struct Pieces {
+pub(in crate::api) struct BackupChunks {
     header: pb::ResponseHeader,
     /// The backup reader. It is `None` after a read error or the end of the backup.
     backup: Option<Backup>,
-    background: Arc<Background>,
+    background: Arc<BackgroundPool>,
     /// This member's version, which is reported in each response.
     version: Version,
     /// Number of bytes not yet read from the backup.
-    left: u64,
+    unread_bytes: u64,
     /// Bytes that were read from the backup but not sent yet.
-    read: Bytes,
+    buffer: Bytes,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Pieces {
+impl BackupChunks {
     /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
-        if self.read.is_empty() {
+        if self.buffer.is_empty() {
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
             let read = self.background.run(move || (backup.read(), backup)).await;
@@ -58,13 +58,13 @@ impl Pieces {
             let Some(read) = read.map_err(|_| NodeError::Stopped)? else {
                 return Ok(None);
             };
-            (self.read, self.left) = (read, backup.left());
+            (self.buffer, self.unread_bytes) = (read, backup.left());
             self.backup = Some(backup);
         }
-        let blob = self.read.split_to(PIECE_BYTES.min(self.read.len()));
+        let blob = self.buffer.split_to(CHUNK_BYTES.min(self.buffer.len()));
         Ok(Some(pb::SnapshotResponse {
             header: Some(self.header),
-            remaining_bytes: self.left + self.read.len() as u64,
+            remaining_bytes: self.unread_bytes + self.buffer.len() as u64,
             blob,
             version: self.version.etcd().to_owned(),
         }))
@@ -88,15 +88,16 @@ impl Api {
         call: &Call,
         pb::StatusRequest {}: pb::StatusRequest,
     ) -> Result<pb::StatusResponse, ApiError> {
-        let Resolved { caller, view } = self.resolve(call, self.node.view()).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("Status") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("Status") }, &caller)?;
         let status = self.node.status();
         let mut errors = Vec::new();
         if status.leader == 0 {
             errors.push(format!("etcdserver: {}", NodeError::NoLeader));
         }
-        let alarms = sounding(&view, None).into_iter();
+        let alarms = active_alarms(&view, None).into_iter();
         errors.extend(alarms.map(|alarm| {
             let kind = alarm.alarm().as_str_name();
             match alarm.member_id {
@@ -127,10 +128,14 @@ impl Api {
     }
 
     /// Checks after a ReadIndex that the caller passes `gate`, and returns the view on which the check was made.
-    async fn administrators(&self, call: &Call, gate: Gate) -> Result<Arc<View>, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+    async fn authorise_admin(
+        &self,
+        call: &Call,
+        gate: AuthRequirement,
+    ) -> Result<Arc<View>, ApiError> {
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         if !planted(Bug::MaintenanceUnguardedA) {
-            view.state.pass(gate, &caller)?;
+            view.state.check_requirement(gate, &caller)?;
         }
         Ok(view)
     }
@@ -144,7 +149,7 @@ impl Api {
     ) -> Result<pb::DefragmentResponse, ApiError> {
         // Drop the returned view, because it would keep the old store file open.
         drop(
-            self.administrators(call, const { Gate::of("Defragment") })
+            self.authorise_admin(call, const { AuthRequirement::of("Defragment") })
                 .await?,
         );
         self.node.defragment().await?;
@@ -157,21 +162,22 @@ impl Api {
         &self,
         call: &Call,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
-    ) -> Result<Pieces, ApiError> {
+    ) -> Result<BackupChunks, ApiError> {
         loop {
-            if let Some(pieces) = self.try_snapshot(call).await? {
-                return Ok(pieces);
+            if let Some(chunks) = self.try_snapshot(call).await? {
+                return Ok(chunks);
             }
         }
     }
 
     /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check, which must
     /// then be repeated with a quorum.
-    async fn try_snapshot(&self, call: &Call) -> Result<Option<Pieces>, ApiError> {
-        let view = self.state_to_save(call).await?;
-        let Resolved { caller, view } = self.resolve(call, view).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("Snapshot") }, &caller)?;
+    async fn try_snapshot(&self, call: &Call) -> Result<Option<BackupChunks>, ApiError> {
+        let view = self.view_for_backup(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
         let permit = Arc::clone(&self.backups).try_acquire_owned();
         let permit = permit.map_err(|_| NodeError::TooManyRequests)?;
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
@@ -180,15 +186,15 @@ impl Api {
         }
         // Check again, because the backup may be newer than the view of the first check and holds data that only an
         // administrator may see.
-        self.served_at(call, state.meta().applied_index);
-        state.pass(const { Gate::of("Snapshot") }, &caller)?;
-        Ok(Some(Pieces {
+        self.report_served_at(call, state.meta().applied_index);
+        state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
+        Ok(Some(BackupChunks {
             header: self.header(state.meta().kv_revision, view.term),
-            left: backup.left(),
+            unread_bytes: backup.left(),
             backup: Some(backup),
             background: Arc::clone(&self.background),
             version: self.version(),
-            read: Bytes::new(),
+            buffer: Bytes::new(),
             _permit: permit,
         }))
     }
@@ -197,22 +203,22 @@ impl Api {
     ///
     /// While auth is disabled, any client may read the local state, so the survivors of a lost quorum can still provide
     /// a backup. While auth is enabled, only a quorum read can confirm that the caller's credential is still valid.
-    async fn state_to_save(&self, call: &Call) -> Result<Arc<View>, ApiError> {
-        let own = self.node.view();
-        if own.state.auth_enabled() {
+    async fn view_for_backup(&self, call: &Call) -> Result<Arc<View>, ApiError> {
+        let local = self.node.view();
+        if local.state.auth_enabled() {
             return Ok(self.node.barrier(call.deadline()).await?);
         }
         if self.node.status().leader == 0 {
-            return Ok(own);
+            return Ok(local);
         }
-        let patience = self.node.config().election * ELECTIONS_FOR_A_MAJORITY;
-        let soon = call.deadline().min(Instant::now() + patience);
-        match self.node.barrier(soon).await {
+        let quorum_timeout = self.node.config().election * QUORUM_WAIT_ELECTIONS;
+        let quorum_deadline = call.deadline().min(Instant::now() + quorum_timeout);
+        match self.node.barrier(quorum_deadline).await {
             Err(NodeError::NoLeader | NodeError::Timeout) => {
-                let own = self.node.view();
-                match own.state.auth_enabled() {
+                let local = self.node.view();
+                match local.state.auth_enabled() {
                     true => Ok(self.node.barrier(call.deadline()).await?),
-                    false => Ok(own),
+                    false => Ok(local),
                 }
             }
             view => Ok(view?),
@@ -241,9 +247,10 @@ impl Api {
         message: pb::HashKvRequest,
     ) -> Result<pb::HashKvResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        let Resolved { caller, view } = self.resolve(call, view).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("HashKV") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("HashKV") }, &caller)?;
         #[cfg(simulated)]
         self.node.compare_derived();
         let hash = view.state.kv_hash(message.revision, &view.values)?;

@@ -1,10 +1,10 @@
 //! Metrics for the disk, keys, leases and watches.
 
 use super::Api;
-use crate::metrics::Page;
+use crate::metrics::MetricsPage;
 
 impl Api {
-    pub(super) fn tell_of_disk(&self, page: &mut Page) {
+    pub(super) fn add_disk_metrics(&self, page: &mut MetricsPage) {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         page.histograms(
             "etcd_disk_wal_fsync_duration_seconds",
@@ -44,7 +44,7 @@ impl Api {
         );
     }
 
-    pub(super) fn tell_of_keys(&self, page: &mut Page) {
+    pub(super) fn add_key_metrics(&self, page: &mut MetricsPage) {
         let (view, entries) = (self.node.view(), &self.node.metrics().entries);
         for (operation, help, count) in [
             ("put", "Keys that were written.", &entries.puts),
@@ -89,27 +89,27 @@ impl Api {
         );
     }
 
-    pub(super) fn tell_of_watches_and_leases(&self, page: &mut Page) {
-        let (metrics, census) = (self.node.metrics(), self.node.watches().census());
+    pub(super) fn add_watch_and_lease_metrics(&self, page: &mut MetricsPage) {
+        let (metrics, watch_counts) = (self.node.metrics(), self.node.watches().stats());
         page.gauge(
             "etcd_debugging_mvcc_watch_stream_total",
             "Streams of watches that are open.",
-            census.streams as f64,
+            watch_counts.streams as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_watcher_total",
             "Watches that are open.",
-            census.watches as f64,
+            watch_counts.watches as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_slow_watcher_total",
             "Watches that lag, and read the store to catch up.",
-            census.slow as f64,
+            watch_counts.slow as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_pending_events_total",
             "Changes of keys that wait to be fetched by watches.",
-            census.pending as f64,
+            watch_counts.pending as f64,
         );
         page.counter(
             "etcd_debugging_mvcc_events_total",

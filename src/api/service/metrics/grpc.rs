@@ -2,10 +2,10 @@
 //! the start, so that rates are correct from the first failure on.
 
 use super::Api;
-use crate::metrics::{CODES, METHODS, Page, labels};
+use crate::metrics::{CODES, METHODS, MetricsPage, labels};
 
 impl Api {
-    pub(super) fn tell_of_calls(&self, page: &mut Page) {
+    pub(super) fn add_grpc_metrics(&self, page: &mut MetricsPage) {
         let started = METHODS.into_iter().zip(self.calls.started());
         page.counters(
             "grpc_server_started_total",
@@ -36,7 +36,7 @@ impl Api {
                 })
             }),
         );
-        let times = METHODS.into_iter().zip(self.calls.times());
+        let times = METHODS.into_iter().zip(self.calls.latencies());
         page.histograms(
             "grpc_server_handling_seconds",
             "How long calls take, streams included.",

@@ -9,21 +9,21 @@ mod process;
 mod server;
 
 use super::Api;
-use crate::metrics::Page;
+use crate::metrics::MetricsPage;
 
 impl Api {
     /// Renders all metrics in the Prometheus text format. It never waits, so it also works without a leader.
     pub(in crate::api) fn metrics(&self) -> String {
-        let mut page = Page::default();
-        self.tell_of_server(&mut page);
-        self.tell_of_health(&mut page);
-        self.tell_of_disk(&mut page);
-        self.tell_of_keys(&mut page);
-        self.tell_of_watches_and_leases(&mut page);
-        self.tell_of_peers(&mut page);
-        self.tell_of_calls(&mut page);
+        let mut page = MetricsPage::default();
+        self.add_server_metrics(&mut page);
+        self.add_health_metrics(&mut page);
+        self.add_disk_metrics(&mut page);
+        self.add_key_metrics(&mut page);
+        self.add_watch_and_lease_metrics(&mut page);
+        self.add_network_metrics(&mut page);
+        self.add_grpc_metrics(&mut page);
         #[cfg(not(simulated))]
-        process::tell(&mut page);
+        process::add_process_metrics(&mut page);
         page.text()
     }
 }

@@ -1,10 +1,10 @@
 //! Metrics for network traffic with clients and peers.
 
 use super::Api;
-use crate::metrics::{Counter, Page, PeerMetrics, labels};
+use crate::metrics::{Counter, MetricsPage, PeerMetrics, labels};
 
 impl Api {
-    pub(super) fn tell_of_peers(&self, page: &mut Page) {
+    pub(super) fn add_network_metrics(&self, page: &mut MetricsPage) {
         page.counter(
             "etcd_network_client_grpc_received_bytes_total",
             "Bytes from clients, on the port of gRPC.",

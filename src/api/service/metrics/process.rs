@@ -1,10 +1,10 @@
 //! Metrics for the resource usage of the process, with the standard names of Prometheus client libraries.
 
-use crate::metrics::Page;
-use crate::platform::ProcessUse;
+use crate::metrics::MetricsPage;
+use crate::platform::ProcessUsage;
 
-pub(super) fn tell(page: &mut Page) {
-    let Some(process) = ProcessUse::now() else {
+pub(super) fn add_process_metrics(page: &mut MetricsPage) {
+    let Some(process) = ProcessUsage::now() else {
         return;
     };
     page.time(

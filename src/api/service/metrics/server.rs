@@ -1,11 +1,11 @@
 //! Metrics for the member's raft state, versions and health checks.
 
 use super::Api;
-use crate::api::service::health::Probe;
-use crate::metrics::{Page, labels};
+use crate::api::service::health::HealthProbe;
+use crate::metrics::{MetricsPage, labels};
 
 impl Api {
-    pub(super) fn tell_of_server(&self, page: &mut Page) {
+    pub(super) fn add_server_metrics(&self, page: &mut MetricsPage) {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         let id = self.node.member_id();
         let has_leader = f64::from(status.leader != 0);
@@ -69,10 +69,10 @@ impl Api {
             "Heartbeats that found no room on the way to a follower.",
             metrics.lost_heartbeats.get(),
         );
-        self.tell_of_versions(page);
+        self.add_version_metrics(page);
     }
 
-    fn tell_of_versions(&self, page: &mut Page) {
+    fn add_version_metrics(&self, page: &mut MetricsPage) {
         let id = format!("{:x}", self.node.member_id());
         page.gauges(
             "etcd_server_id",
@@ -95,7 +95,7 @@ impl Api {
         );
     }
 
-    pub(super) fn tell_of_health(&self, page: &mut Page) {
+    pub(super) fn add_health_metrics(&self, page: &mut MetricsPage) {
         let checks = &self.health_checks;
         page.counter(
             "etcd_server_health_success",
@@ -108,11 +108,11 @@ impl Api {
             checks.all.failures.get(),
         );
         let checks = || {
-            let probes = Probe::ALL.into_iter();
+            let probes = HealthProbe::ALL.into_iter();
             probes.flat_map(|probe| {
                 let checks = probe.checks().iter();
                 checks.filter_map(move |check| {
-                    let results = self.results(probe, *check);
+                    let results = self.check_results(probe, *check);
                     Some((probe.name(), check.name(), results, results.last()?))
                 })
             })
@@ -120,9 +120,9 @@ impl Api {
         page.gauges(
             "etcd_server_healthcheck",
             "What the last question to /livez or /readyz found, for each check.",
-            checks().map(|(kind, name, _, is_well)| {
+            checks().map(|(kind, name, _, is_healthy)| {
                 let labels = labels([("name", name), ("type", kind)]);
-                (labels, f64::from(is_well))
+                (labels, f64::from(is_healthy))
             }),
         );
         page.counters(

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(super) struct Candidates {
     keys: BTreeMap<Bytes, KeyValue>,
     /// Key and mod revision of the leader that was last reported.
-    told: Option<(Bytes, i64)>,
+    last_reported: Option<(Bytes, i64)>,
 }
 
 impl Candidates {
@@ -17,14 +17,14 @@ impl Candidates {
         let keys = found.into_iter().map(|kv| (kv.key.clone(), kv));
         Candidates {
             keys: keys.collect(),
-            told: None,
+            last_reported: None,
         }
     }
 
     /// Applies watch events, which must be in order and cover whole revisions. Returns each new leader and each newly
     /// proclaimed value, in order.
-    pub(super) fn follow(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
-        let mut news = Vec::new();
+    pub(super) fn apply_events(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
+        let mut updates = Vec::new();
         let mut events = events.into_iter().peekable();
         while let Some(event) = events.next() {
             let is_deleted = event.r#type() == EventType::Delete;
@@ -37,21 +37,21 @@ impl Candidates {
             }
             let next = events.peek().and_then(|event| event.kv.as_ref());
             if next.is_none_or(|next| next.mod_revision > revision) {
-                news.extend(self.news());
+                updates.extend(self.take_leader_update());
             }
         }
-        news
+        updates
     }
 
     /// Returns the current leader and marks it as reported, or `None` if there is no leader or it was already reported
     /// with this value.
-    pub(super) fn news(&mut self) -> Option<KeyValue> {
+    pub(super) fn take_leader_update(&mut self) -> Option<KeyValue> {
         let leader = self.keys.values().min_by_key(|kv| kv.create_revision)?;
-        let told = Some((leader.key.clone(), leader.mod_revision));
-        if self.told == told {
+        let reported = Some((leader.key.clone(), leader.mod_revision));
+        if self.last_reported == reported {
             return None;
         }
-        self.told = told;
+        self.last_reported = reported;
         Some(leader.clone())
     }
 }
@@ -78,11 +78,11 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_hears_of_each_leader_and_all_that_it_proclaims() {
+    fn election_observer_sees_every_leader_and_proclaimed_value() {
         let mut candidates = Candidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
-        assert_eq!(candidates.news(), Some(kv("b", 5, 6)));
-        assert_eq!(candidates.news(), None);
-        let told = candidates.follow(vec![
+        assert_eq!(candidates.take_leader_update(), Some(kv("b", 5, 6)));
+        assert_eq!(candidates.take_leader_update(), None);
+        let reported = candidates.apply_events(vec![
             event(EventType::Put, kv("c", 8, 8)),
             event(EventType::Put, kv("b", 5, 9)),
             event(EventType::Put, kv("b", 5, 10)),
@@ -98,6 +98,6 @@ mod tests {
             kv("c", 8, 8),
             kv("b", 13, 13),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(reported, expected);
     }
 }

@@ -3,8 +3,8 @@
 use super::super::Api;
 use super::super::call::Call;
 use super::super::error::{ApiError, QueueError, RequestError};
-use super::place::{created_at, queue};
-use super::turn::Wish;
+use super::acquire::AcquireRequest;
+use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
 use crate::planted::{Bug, planted};
@@ -19,26 +19,26 @@ impl Api {
         message: pb::CampaignRequest,
     ) -> Result<pb::CampaignResponse, ApiError> {
         let pb::CampaignRequest { name, lease, value } = message;
-        let wish = Wish {
+        let request = AcquireRequest {
             name: name.clone(),
             value,
             lease,
         };
-        let turn = match self.turn(call, wish).await {
+        let acquired = match self.acquire(call, request).await {
             // A candidate whose session has expired is reported as not being the leader.
             Err(ApiError::Queue(QueueError::SessionExpired)) => {
                 return Err(QueueError::NotLeader.into());
             }
-            turn => turn?,
+            acquired => acquired?,
         };
         let leader = pb::LeaderKey {
             name,
-            key: turn.key,
-            rev: turn.created,
-            lease: turn.lease,
+            key: acquired.key,
+            rev: acquired.create_revision,
+            lease: acquired.lease,
         };
         Ok(pb::CampaignResponse {
-            header: Some(turn.header),
+            header: Some(acquired.header),
             leader: Some(leader),
         })
     }
@@ -48,7 +48,7 @@ impl Api {
         call: &Call,
         message: pb::ProclaimRequest,
     ) -> Result<pb::ProclaimResponse, ApiError> {
-        let leader = known(message.leader)?;
+        let leader = validate_leader_key(message.leader)?;
         let put = TxnOp::Put(Put {
             key: leader.key.clone(),
             value: message.value,
@@ -57,8 +57,8 @@ impl Api {
             ignore_lease: leader.lease == 0,
             ..Put::default()
         });
-        let (header, leads) = self.as_leader(call, &leader, put).await?;
-        if !leads {
+        let (header, is_leader) = self.execute_if_leader(call, &leader, put).await?;
+        if !is_leader {
             return Err(QueueError::NotLeader.into());
         }
         let header = Some(header);
@@ -71,12 +71,12 @@ impl Api {
         call: &Call,
         message: pb::ResignRequest,
     ) -> Result<pb::ResignResponse, ApiError> {
-        let leader = known(message.leader)?;
+        let leader = validate_leader_key(message.leader)?;
         let delete = TxnOp::DeleteRange(DeleteRange {
             range: RawRange::single(&leader.key),
             prev_kv: false,
         });
-        let (header, _) = self.as_leader(call, &leader, delete).await?;
+        let (header, _) = self.execute_if_leader(call, &leader, delete).await?;
         let header = Some(header);
         Ok(pb::ResignResponse { header })
     }
@@ -86,7 +86,7 @@ impl Api {
         call: &Call,
         message: pb::LeaderRequest,
     ) -> Result<pb::LeaderResponse, ApiError> {
-        let RawRange { key, range_end } = queue(&message.name);
+        let RawRange { key, range_end } = queue_range(&message.name);
         let first = RangeRequest {
             key,
             range_end,
@@ -107,7 +107,7 @@ impl Api {
 
     /// Executes `op` if the leader's key still has the create revision with which it was elected. Also returns whether
     /// it does.
-    async fn as_leader(
+    async fn execute_if_leader(
         &self,
         call: &Call,
         leader: &pb::LeaderKey,
@@ -130,7 +130,7 @@ impl Api {
     }
 }
 
-fn known(leader: Option<pb::LeaderKey>) -> Result<pb::LeaderKey, RequestError> {
+fn validate_leader_key(leader: Option<pb::LeaderKey>) -> Result<pb::LeaderKey, RequestError> {
     let leader = leader.ok_or(RequestError::NoLeaderKey)?;
     if leader.key.is_empty() {
         return Err(RequestError::EmptyKey);

@@ -3,7 +3,7 @@
 use super::super::Api;
 use super::super::call::Call;
 use super::super::error::ApiError;
-use super::turn::Wish;
+use super::acquire::AcquireRequest;
 use crate::pb::etcdserverpb::DeleteRangeRequest;
 use crate::pb::v3lockpb as pb;
 use bytes::Bytes;
@@ -17,10 +17,12 @@ impl Api {
     ) -> Result<pb::LockResponse, ApiError> {
         let pb::LockRequest { name, lease } = message;
         let value = Bytes::new();
-        let turn = self.turn(call, Wish { name, value, lease }).await?;
+        let acquired = self
+            .acquire(call, AcquireRequest { name, value, lease })
+            .await?;
         Ok(pb::LockResponse {
-            header: Some(turn.header),
-            key: turn.key,
+            header: Some(acquired.header),
+            key: acquired.key,
         })
     }
 

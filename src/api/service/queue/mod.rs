@@ -8,9 +8,9 @@
 //! The only state is keys and leases. Each step has the same permission check as if the client had made that request
 //! itself.
 
+mod acquire;
 mod candidates;
 mod election;
+mod entry;
 mod lock;
 mod observe;
-mod place;
-mod turn;

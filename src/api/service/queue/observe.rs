@@ -1,11 +1,11 @@
 //! The `Observe` RPC of the Election service, which streams each leader and each value that it proclaims.
 
 use super::super::Api;
-use super::super::call::{Call, Failure};
+use super::super::call::{Call, CallFailure};
 use super::super::error::ApiError;
-use super::super::watch::{Reason, Session};
+use super::super::watch::{CancelReason, WatchSession};
 use super::candidates::Candidates;
-use super::place::queue;
+use super::entry::queue_range;
 use crate::pb::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, watch_request,
 };
@@ -18,12 +18,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use watch_request::RequestUnion;
 
-type Messages = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
-type Begin = Box<dyn Fn(&Api) -> Call + Send>;
+type WatchRequestStream = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
+type CallFactory = Box<dyn Fn(&Api) -> Call + Send>;
 
 /// State of one `Observe` stream: a watch on the election's keys and the leader updates to send.
-pub(in crate::api) struct Observation {
-    watch: Session<Messages, Begin>,
+pub(in crate::api) struct ElectionObserver {
+    watch: WatchSession<WatchRequestStream, CallFactory>,
     candidates: Candidates,
     /// Header of the most recent watch response.
     header: ResponseHeader,
@@ -39,14 +39,14 @@ impl Api {
         self: &Arc<Self>,
         call: &Call,
         message: pb::LeaderRequest,
-    ) -> Result<Observation, ApiError> {
-        let RawRange { key, range_end } = queue(&message.name);
-        let everybody = RangeRequest {
+    ) -> Result<ElectionObserver, ApiError> {
+        let RawRange { key, range_end } = queue_range(&message.name);
+        let all_candidates = RangeRequest {
             key: key.clone(),
             range_end: range_end.clone(),
             ..Default::default()
         };
-        let found = self.range(call, everybody).await?;
+        let found = self.range(call, all_candidates).await?;
         let header = found.header.unwrap_or_default();
         let create = WatchCreateRequest {
             key,
@@ -57,25 +57,26 @@ impl Api {
         let create = WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         };
-        let messages: Messages = Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
+        let messages: WatchRequestStream =
+            Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
         let call = call.clone();
-        let begin: Begin = Box::new(move |_| call.clone());
+        let begin: CallFactory = Box::new(move |_| call.clone());
         let mut candidates = Candidates::new(found.kvs);
-        Ok(Observation {
-            watch: Session::new(Arc::clone(self), messages, begin),
-            ready: candidates.news().into_iter().collect(),
+        Ok(ElectionObserver {
+            watch: WatchSession::new(Arc::clone(self), messages, begin),
+            ready: candidates.take_leader_update().into_iter().collect(),
             candidates,
             header,
         })
     }
 }
 
-impl Observation {
+impl ElectionObserver {
     /// Returns the next leader update: a new leader, or a new value from the current one.
     ///
     /// # Errors
     /// Returns an error if the underlying watch fails or is cancelled.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::LeaderResponse>, Failure> {
+    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::LeaderResponse>, CallFailure> {
         loop {
             if let Some(kv) = self.ready.pop_front() {
                 let header = ResponseHeader {
@@ -87,10 +88,10 @@ impl Observation {
                     kv: Some(kv),
                 }));
             }
-            let Some(answer) = self.watch.next().await? else {
+            let Some(response) = self.watch.next().await? else {
                 return Ok(None);
             };
-            if let Some(Reason::Refused(failure)) = answer.reason {
+            if let Some(CancelReason::Error(failure)) = response.reason {
                 return Err(*failure);
             }
             let WatchResponse {
@@ -98,16 +99,16 @@ impl Observation {
                 canceled,
                 events,
                 ..
-            } = answer.message;
+            } = response.message;
             if canceled {
                 // The only remaining cause of a cancellation is compaction: the client read too slowly.
-                return Err(Failure {
+                return Err(CallFailure {
                     error: ApplyError::Compacted.into(),
                     request_id: String::new(),
                 });
             }
             self.header = header.unwrap_or(self.header);
-            self.ready.extend(self.candidates.follow(events));
+            self.ready.extend(self.candidates.apply_events(events));
         }
     }
 }

@@ -1,40 +1,48 @@
 //! Identifies the caller of a v2 request.
 
-use super::ask::{Ask, Presented, V2Error};
+use super::request::{V2Credentials, V2Error, V2RequestContext};
 use crate::api::service::Api;
 use crate::node::View;
-use crate::state::v2::{Caller, Refusal};
-use crate::window::{self, Window};
+use crate::state::v2::{Caller, V2Rejection};
+use crate::window::{self, DelayWindow};
 
 impl Api {
     /// Identifies the caller of a v2 request, using `view`. A password is verified only while v2 auth is enabled.
     ///
     /// # Errors
-    /// Returns [`Refusal::Denied`] if the credentials are wrong or malformed, and [`V2Error::Failed`] if the password
+    /// Returns [`V2Rejection::Denied`] if the credentials are wrong or malformed, and [`V2Error::Failed`] if the password
     /// could not be verified.
-    pub(super) async fn v2_identify(&self, ask: &Ask, view: &View) -> Result<Caller, V2Error> {
+    pub(super) async fn v2_identify(
+        &self,
+        context: &V2RequestContext,
+        view: &View,
+    ) -> Result<Caller, V2Error> {
         let v2 = view.state.v2();
-        let (name, password) = match &ask.who {
-            Presented::Nothing => return Ok(Caller::Guest),
-            Presented::Certificate(name) if self.node.config().certificate_names => {
+        let (name, password) = match &context.credentials {
+            V2Credentials::Anonymous => return Ok(Caller::Guest),
+            V2Credentials::Certificate(name) if self.node.config().certificate_names => {
                 return Ok(Caller::Certificate(name.as_str().into()));
             }
-            Presented::Certificate(_) => return Ok(Caller::Guest),
-            Presented::Malformed | Presented::Password(..) if !v2.auth_enabled() => {
+            V2Credentials::Certificate(_) => return Ok(Caller::Guest),
+            V2Credentials::Malformed | V2Credentials::Password(..) if !v2.auth_enabled() => {
                 return Ok(Caller::Unverified);
             }
-            Presented::Malformed => return Err(Refusal::Denied.into()),
-            Presented::Password(name, password) => (name, password),
+            V2Credentials::Malformed => return Err(V2Rejection::Denied.into()),
+            V2Credentials::Password(name, password) => (name, password),
         };
         let (hash, index) = v2.password(name).unzip();
         let compared = self
             .passwords
-            .matches(password.clone(), hash.as_ref(), ask.deadline);
+            .matches(password.clone(), hash.as_ref(), context.deadline);
         let matches = compared.await?;
-        window::pass(Window::PasswordCheckedToProposed, self.node.member_id()).await;
+        window::pass(
+            DelayWindow::PasswordCheckedToProposed,
+            self.node.member_id(),
+        )
+        .await;
         match index.filter(|_| matches) {
             Some(index) => Ok(Caller::User(name.clone(), index)),
-            None => Err(Refusal::Denied.into()),
+            None => Err(V2Rejection::Denied.into()),
         }
     }
 }

@@ -6,26 +6,26 @@
 //! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
 //!   not affect the request. This is how etcd works.
 
-mod ask;
-mod decide;
+mod authorise;
 mod identify;
+mod request;
 pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
 use super::error::ApiError;
 use crate::node::View;
-use crate::observer::Observed;
+use crate::observer::ObservedEvent;
 use crate::platform::rfc3339;
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{
-    AuthAnswer, AuthChange, Command as V2Command, Done, Event, KeyWrite, Op as V2Op, Refusal,
-    Scope, Shown, V2,
+    AuthChange, AuthChangeResponse, Command as V2Command, Event, KeyWrite, NodeListing, Op as V2Op,
+    Scope, V2, V2Rejection, V2Response,
 };
 use crate::state::{Caller, Command, MemberRecord, Op, PasswordHash, Response};
-use crate::window::{self, Window};
-pub(in crate::api) use ask::{Ask, Presented, Stamp, V2Error};
+use crate::window::{self, DelayWindow};
+pub(in crate::api) use request::{V2Credentials, V2Error, V2RequestContext, V2ResponseIndexes};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -34,14 +34,19 @@ use tokio::time::Instant;
 const BODY_BYTES_MAX: usize = 10 << 20;
 
 /// Maximum number of attempts for a request whose user's password changes between verification and apply.
-const ROUNDS_MAX: usize = 8;
+const ATTEMPTS_MAX: usize = 8;
 
 impl Api {
     /// Creates the context of a v2 request that starts now.
-    pub(in crate::api) fn v2_ask(&self, auth: V2Auth, who: Presented, id: String) -> Ask {
-        Ask {
+    pub(in crate::api) fn v2_request_context(
+        &self,
+        auth: V2Auth,
+        credentials: V2Credentials,
+        id: String,
+    ) -> V2RequestContext {
+        V2RequestContext {
             auth,
-            who,
+            credentials,
             id,
             deadline: self.v2_deadline(),
         }
@@ -56,23 +61,25 @@ impl Api {
     /// indexes for the response headers.
     pub(in crate::api) async fn v2_write(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         write: KeyWrite,
-    ) -> Result<(Event, bool, Stamp), V2Error> {
-        match self.v2_propose(ask, V2Op::Write(write)).await? {
-            (Done::Written(event, reads), stamp) => Ok((event, reads, stamp)),
+    ) -> Result<(Event, bool, V2ResponseIndexes), V2Error> {
+        match self.v2_propose(context, V2Op::Write(write)).await? {
+            (V2Response::Written(event, may_read_previous), indexes) => {
+                Ok((event, may_read_previous, indexes))
+            }
             (other, _) => unreachable!("a change of a key was answered with {other:?}"),
         }
     }
 
     /// Changes v2 users or roles, or enables or disables v2 auth.
-    pub(in crate::api) async fn v2_change(
+    pub(in crate::api) async fn v2_change_auth(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         change: AuthChange,
-    ) -> Result<AuthAnswer, V2Error> {
-        match self.v2_propose(ask, V2Op::Change(change)).await? {
-            (Done::Changed(answer), _) => Ok(answer),
+    ) -> Result<AuthChangeResponse, V2Error> {
+        match self.v2_propose(context, V2Op::Change(change)).await? {
+            (V2Response::Changed(answer), _) => Ok(answer),
             (other, _) => unreachable!("a change of auth was answered with {other:?}"),
         }
     }
@@ -81,34 +88,34 @@ impl Api {
     /// because all reads are linearizable with `V2Auth::Apply`.
     pub(in crate::api) async fn v2_read(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         scope: &Scope,
         quorum: bool,
-    ) -> Result<(Shown, Stamp), V2Error> {
-        let (caller, mut view) = self.v2_reader(ask, scope).await?;
-        if ask.auth == V2Auth::Receiver {
+    ) -> Result<(NodeListing, V2ResponseIndexes), V2Error> {
+        let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
+        if context.auth == V2Auth::Receiver {
             view = match quorum {
-                true => self.node.barrier(ask.deadline).await?,
+                true => self.node.barrier(context.deadline).await?,
                 false => self.node.view(),
             };
         }
-        view.state.check_sound()?;
-        self.v2_served(ask, &view);
-        let shown = view.state.v2().read(&caller, scope);
-        self.node.metrics().entries.v2.reads.count(shown.is_ok());
-        Ok((shown?, Stamp::of(&view)))
+        view.state.check_not_corrupt()?;
+        self.v2_report_served(context, &view);
+        let tree = view.state.v2().read(&caller, scope);
+        self.node.metrics().entries.v2.reads.count(tree.is_ok());
+        Ok((tree?, V2ResponseIndexes::of(&view)))
     }
 
     /// Identifies the caller and runs a read of v2 users or roles, which only administrators may see.
-    pub(in crate::api) async fn v2_look<T>(
+    pub(in crate::api) async fn v2_read_auth_state<T>(
         &self,
-        ask: &Ask,
-        look: impl Fn(&V2, &V2Caller) -> Result<T, Refusal>,
+        context: &V2RequestContext,
+        read: impl Fn(&V2, &V2Caller) -> Result<T, V2Rejection>,
     ) -> Result<T, V2Error> {
-        let view = self.v2_view(ask).await?;
-        let caller = self.v2_identify(ask, &view).await?;
-        self.v2_served(ask, &view);
-        Ok(look(view.state.v2(), &caller)?)
+        let view = self.v2_view(context).await?;
+        let caller = self.v2_identify(context, &view).await?;
+        self.v2_report_served(context, &view);
+        Ok(read(view.state.v2(), &caller)?)
     }
 
     /// Returns the cluster id.
@@ -122,8 +129,8 @@ impl Api {
     }
 
     /// Returns the counters of v2 operations since the member started, with etcd's names.
-    pub(in crate::api) fn v2_numbers(&self) -> Vec<(String, u64)> {
-        self.node.metrics().entries.v2.numbers()
+    pub(in crate::api) fn v2_store_stats(&self) -> Vec<(String, u64)> {
+        self.node.metrics().entries.v2.named_values()
     }
 
     /// Returns all members with their ids.
@@ -139,71 +146,85 @@ impl Api {
     }
 
     /// Whether v2 auth is enabled.
-    pub(in crate::api) async fn v2_auth_enabled(&self, ask: &Ask) -> Result<bool, V2Error> {
-        Ok(self.v2_view(ask).await?.state.v2().auth_enabled())
+    pub(in crate::api) async fn v2_auth_enabled(
+        &self,
+        context: &V2RequestContext,
+    ) -> Result<bool, V2Error> {
+        Ok(self.v2_view(context).await?.state.v2().auth_enabled())
     }
 
     /// Hashes a password for storage.
-    pub(in crate::api) async fn v2_hash(
+    pub(in crate::api) async fn v2_hash_password(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         password: String,
     ) -> Result<PasswordHash, V2Error> {
-        let password = crate::credential::passwords::Secret::new(password);
-        Ok(self.passwords.hash(password, ask.deadline).await?)
+        let password = crate::credential::passwords::PlainPassword::new(password);
+        Ok(self.passwords.hash(password, context.deadline).await?)
     }
 
     /// Returns the expiry time for a TTL that starts now, in nanoseconds since the Unix epoch.
-    pub(in crate::api) fn v2_end(&self, ttl_secs: u64) -> i64 {
+    pub(in crate::api) fn v2_expiry_time(&self, ttl_secs: u64) -> i64 {
         let ttl = i64::try_from(ttl_secs).unwrap_or(i64::MAX);
         let now = self.clock.unix_nanos();
         now.saturating_add(ttl.saturating_mul(1_000_000_000))
     }
 
     /// Returns the seconds left until an expiry time, rounded up, and that time in RFC 3339 format.
-    pub(in crate::api) fn v2_time_left(&self, end: i64) -> (i64, String) {
-        let left = end.saturating_sub(self.clock.unix_nanos());
+    pub(in crate::api) fn v2_time_left(&self, expiry: i64) -> (i64, String) {
+        let left = expiry.saturating_sub(self.clock.unix_nanos());
         (
             left.div_euclid(1_000_000_000) + i64::from(left % 1_000_000_000 != 0),
-            rfc3339(end),
+            rfc3339(expiry),
         )
     }
 
     /// Returns the view for a v2 request: a linearizable one with `V2Auth::Apply`, and the current local one with
     /// `V2Auth::Receiver`.
-    async fn v2_view(&self, ask: &Ask) -> Result<Arc<View>, V2Error> {
-        match ask.auth {
-            V2Auth::Apply => Ok(self.node.barrier(ask.deadline).await?),
+    async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<View>, V2Error> {
+        match context.auth {
+            V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),
             V2Auth::Receiver => Ok(self.node.view()),
         }
     }
 
-    async fn v2_propose(&self, ask: &Ask, op: V2Op) -> Result<(Done, Stamp), V2Error> {
-        for _ in 0..ROUNDS_MAX {
-            match self.v2_proposed(ask, op.clone()).await {
-                Err(V2Error::Refused(Refusal::Again)) => {}
+    async fn v2_propose(
+        &self,
+        context: &V2RequestContext,
+        op: V2Op,
+    ) -> Result<(V2Response, V2ResponseIndexes), V2Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            match self.v2_propose_once(context, op.clone()).await {
+                Err(V2Error::Refused(V2Rejection::Again)) => {}
                 answer => return answer,
             }
         }
         Err(ApiError::LoginContended.into())
     }
 
-    async fn v2_proposed(&self, ask: &Ask, op: V2Op) -> Result<(Done, Stamp), V2Error> {
+    async fn v2_propose_once(
+        &self,
+        context: &V2RequestContext,
+        op: V2Op,
+    ) -> Result<(V2Response, V2ResponseIndexes), V2Error> {
         // Without a password there is nothing to verify here, so the local view is enough.
-        let view = match ask.who {
-            Presented::Nothing | Presented::Certificate(_) => self.node.view(),
-            Presented::Password(..) | Presented::Malformed => self.v2_view(ask).await?,
+        let view = match context.credentials {
+            V2Credentials::Anonymous | V2Credentials::Certificate(_) => self.node.view(),
+            V2Credentials::Password(..) | V2Credentials::Malformed => self.v2_view(context).await?,
         };
-        let caller = self.v2_identify(ask, &view).await?;
-        let (command, answer) = match ask.auth {
+        let caller = self.v2_identify(context, &view).await?;
+        let (command, answer) = match context.auth {
             V2Auth::Apply => (V2Command { caller, op }, None),
-            V2Auth::Receiver => self.v2_decide(ask, &view, &caller, op).await?,
+            V2Auth::Receiver => {
+                self.v2_authorise_on_receiver(context, &view, &caller, op)
+                    .await?
+            }
         };
         drop(view);
-        window::pass(Window::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();
-        self.node.observer().observe(Observed::Proposed {
-            call: &ask.id,
+        self.node.observer().observe(ObservedEvent::Proposed {
+            call: &context.id,
             request_id,
         });
         let command = Command {
@@ -211,27 +232,27 @@ impl Api {
             caller: Caller::ANONYMOUS,
             op: Op::V2(Box::new(command)),
         };
-        let outcome = self.node.propose(command, ask.deadline).await?;
+        let outcome = self.node.propose(command, context.deadline).await?;
         let done = match outcome.result? {
             Response::V2(result) => result?,
             other => unreachable!("a request of the v2 API was answered with {other:?}"),
         };
         let index = match &done {
-            Done::Written(event, _) => event.node.modified,
-            Done::Changed(_) | Done::Done => 0,
+            V2Response::Written(event, _) => event.node.modified,
+            V2Response::Changed(_) | V2Response::Done => 0,
         };
-        let stamp = Stamp {
+        let indexes = V2ResponseIndexes {
             index,
             raft_index: outcome.index,
             raft_term: outcome.term,
         };
         // If the receiving member planned an auth change, it also supplies the response.
-        Ok((answer.map_or(done, Done::Changed), stamp))
+        Ok((answer.map_or(done, V2Response::Changed), indexes))
     }
 
-    fn v2_served(&self, ask: &Ask, view: &View) {
-        self.node.observer().observe(Observed::Served {
-            call: &ask.id,
+    fn v2_report_served(&self, context: &V2RequestContext, view: &View) {
+        self.node.observer().observe(ObservedEvent::Served {
+            call: &context.id,
             index: view.applied_index(),
         });
     }

@@ -6,13 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Statistics about this member, for `/v2/stats/self`.
-pub(in crate::api) struct OwnNumbers {
+pub(in crate::api) struct V2SelfStats {
     /// Start time of the member, in RFC 3339 format.
     pub(in crate::api) started: String,
     /// Time at which this member learned of the current leader, in RFC 3339 format.
-    pub(in crate::api) leads_since: String,
+    pub(in crate::api) leader_since: String,
     /// Time since this member learned of the current leader, formatted as a Go duration.
-    pub(in crate::api) leads_for: String,
+    pub(in crate::api) leader_uptime: String,
     /// Number of raft append messages received from all peers.
     pub(in crate::api) appends_received: u64,
     /// Number of raft append messages sent to all peers.
@@ -20,7 +20,7 @@ pub(in crate::api) struct OwnNumbers {
 }
 
 /// Statistics about one follower, for `/v2/stats/leader`.
-pub(in crate::api) struct FollowerNumbers {
+pub(in crate::api) struct V2FollowerStats {
     /// Heartbeat round-trip statistics in milliseconds, with etcd's names.
     pub(in crate::api) latency: [(&'static str, f64); 5],
     /// Number of heartbeats that the follower has answered.
@@ -30,38 +30,38 @@ pub(in crate::api) struct FollowerNumbers {
 }
 
 impl Api {
-    pub(in crate::api) fn v2_own_numbers(&self) -> OwnNumbers {
+    pub(in crate::api) fn v2_self_stats(&self) -> V2SelfStats {
         let metrics = self.node.metrics();
         let since = metrics.leader_since.load(Ordering::Relaxed);
         let time = self.clock.unix_nanos().saturating_sub(since);
         let time = Duration::from_nanos(u64::try_from(time).unwrap_or_default());
         let peers = metrics.peers.all();
         let peers = || peers.iter().map(|(_, peer)| peer);
-        OwnNumbers {
+        V2SelfStats {
             started: rfc3339(self.started),
-            leads_since: rfc3339(since),
-            leads_for: in_go(time),
+            leader_since: rfc3339(since),
+            leader_uptime: format_go_duration(time),
             appends_received: peers().map(|peer| peer.appends_received.get()).sum(),
             appends_sent: peers().map(|peer| peer.appends_sent.get()).sum(),
         }
     }
 
-    pub(in crate::api) fn v2_followers(&self) -> Vec<(u64, FollowerNumbers)> {
+    pub(in crate::api) fn v2_follower_stats(&self) -> Vec<(u64, V2FollowerStats)> {
         let peers = self.node.metrics().peers.all().into_iter();
-        let numbers = peers.map(|(id, peer)| {
-            let numbers = FollowerNumbers {
-                latency: peer.latency.numbers(),
+        let stats = peers.map(|(id, peer)| {
+            let stats = V2FollowerStats {
+                latency: peer.latency.named_values(),
                 answered: peer.latency.count(),
                 lost: peer.lost.get(),
             };
-            (id, numbers)
+            (id, stats)
         });
-        numbers.collect()
+        stats.collect()
     }
 }
 
 /// Formats a duration in Go's syntax, such as `1h2m3.5s`.
-fn in_go(time: Duration) -> String {
+fn format_go_duration(time: Duration) -> String {
     let (seconds, nanos) = (time.as_secs(), time.subsec_nanos());
     let fraction = format!(".{nanos:09}");
     let fraction = fraction.trim_end_matches('0').trim_end_matches('.');
@@ -79,14 +79,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_go_reads_them() {
+    fn durations_are_formatted_in_go_syntax() {
         for (millis, text) in [
             (0, "0s"),
             (1_500, "1.5s"),
             (60_000, "1m0s"),
             (3_723_004, "1h2m3.004s"),
         ] {
-            assert_eq!(in_go(Duration::from_millis(millis)), text);
+            assert_eq!(format_go_duration(Duration::from_millis(millis)), text);
         }
     }
 }

@@ -1,22 +1,22 @@
 //! The Watch service. Each client stream has one session, which handles the client's requests and produces responses
 //! only as the client reads them. A slow client therefore never blocks other clients.
 
-mod answers;
+mod responses;
 
-pub(in crate::api) use answers::{Answer, Reason};
+pub(in crate::api) use responses::{CancelReason, WatchReply};
 
 use super::Api;
-use super::call::{Call, Failure};
+use super::call::{Call, CallFailure};
 use super::error::ApiError;
-use crate::node::{News, View, WatchStream};
+use crate::node::{View, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, RawRange};
-use answers::{Wishes, cancelled, created, told};
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
+use responses::{WatchOptions, cancelled, created, event_responses};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
@@ -26,60 +26,60 @@ use tokio::time::{Instant, sleep};
 const NO_WATCH: i64 = -1;
 
 /// Server-side state of one client's watch stream, with all watches that are open on it.
-pub(in crate::api) struct Session<M, B> {
+pub(in crate::api) struct WatchSession<M, B> {
     api: Arc<Api>,
     /// The client's requests. An item of `None` means that the client has half-closed the stream. The end of this
     /// stream means that the client has disconnected.
-    messages: M,
+    requests: M,
     /// Whether the client has half-closed the stream and will send no more requests.
-    has_asked_all: bool,
+    is_half_closed: bool,
     /// Starts a call with the credential that opened the stream.
-    begin: B,
+    begin_call: B,
     stream: WatchStream,
     /// Open watches, keyed by the watch id that the client sees.
-    watches: BTreeMap<i64, Watch>,
+    watches: BTreeMap<i64, ActiveWatch>,
     /// Maps the node's internal watch numbers to the watch ids that the client sees.
     ids: BTreeMap<u64, i64>,
     next_id: i64,
     /// Watches that are catching up from the store, as pairs of watch id and next revision to read.
-    behind: VecDeque<(i64, i64)>,
-    ready: VecDeque<Answer>,
+    lagging: VecDeque<(i64, i64)>,
+    ready: VecDeque<WatchReply>,
     /// Whether the client has requested a progress notification for the whole stream that has not been sent yet.
     progress_wanted: bool,
     next_progress: Instant,
 }
 
-struct Watch {
+struct ActiveWatch {
     number: u64,
     range: RawRange,
-    wishes: Wishes,
+    options: WatchOptions,
     /// Start revision that the client requested, or 0 to start at the current revision.
     start_revision: i64,
     /// Whether the client wants periodic progress notifications while the watch is idle.
     progress_notify: bool,
     /// Whether events were sent to this watch since the last progress interval.
-    told: bool,
+    has_sent_events: bool,
     /// Set once the watch must end: the last revision that may be delivered, and the reason.
     ended: Option<(i64, ApplyError)>,
 }
 
-impl<M, B> Session<M, B>
+impl<M, B> WatchSession<M, B>
 where
     M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
     B: Fn(&Api) -> Call,
 {
-    pub(in crate::api) fn new(api: Arc<Api>, messages: M, begin: B) -> Session<M, B> {
+    pub(in crate::api) fn new(api: Arc<Api>, requests: M, begin_call: B) -> WatchSession<M, B> {
         let next_progress = Instant::now() + api.node.config().watch.progress;
-        Session {
+        WatchSession {
             stream: api.node.watches().stream(),
             api,
-            messages,
-            has_asked_all: false,
-            begin,
+            requests,
+            is_half_closed: false,
+            begin_call,
             watches: BTreeMap::new(),
             ids: BTreeMap::new(),
             next_id: 0,
-            behind: VecDeque::new(),
+            lagging: VecDeque::new(),
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
@@ -91,68 +91,68 @@ where
     ///
     /// # Errors
     /// Returns an error if reading from the store fails, or if a snapshot with auth changes interrupted the stream.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<Answer>, Failure> {
-        let answer = self.answer().await;
-        answer.or_else(|error| {
-            let call = (self.begin)(&self.api);
+    pub(in crate::api) async fn next(&mut self) -> Result<Option<WatchReply>, CallFailure> {
+        let response = self.next_response().await;
+        response.or_else(|error| {
+            let call = (self.begin_call)(&self.api);
             self.api.finish(&call, Err(error))
         })
     }
 
-    async fn answer(&mut self) -> Result<Option<Answer>, ApiError> {
+    async fn next_response(&mut self) -> Result<Option<WatchReply>, ApiError> {
         loop {
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
             }
-            if let Some(answer) = self.ready.pop_front() {
-                return Ok(Some(answer));
+            if let Some(response) = self.ready.pop_front() {
+                return Ok(Some(response));
             }
-            if self.has_asked_all && self.watches.is_empty() {
+            if self.is_half_closed && self.watches.is_empty() {
                 return Ok(None);
             }
             // Poll for requests before events, so that a cancel request is handled even under a constant flow of
             // events.
-            if let Some(message) = self.messages.next().now_or_never() {
+            if let Some(message) = self.requests.next().now_or_never() {
                 match message {
-                    Some(message) => self.take(message).await,
+                    Some(message) => self.handle_request(message).await,
                     None => return Ok(None),
                 }
-            } else if let Some((number, news)) = self.stream.news() {
-                self.tell(number, news)?;
-            } else if let Some((id, from)) = self.behind.pop_front() {
-                self.read(id, from)?;
-            } else if self.progress_wanted && self.progress(NO_WATCH) {
+            } else if let Some((number, update)) = self.stream.news() {
+                self.handle_update(number, update)?;
+            } else if let Some((id, from)) = self.lagging.pop_front() {
+                self.catch_up_from_store(id, from)?;
+            } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
                 tokio::select! {
                     biased;
-                    message = self.messages.next() => match message {
-                        Some(message) => self.take(message).await,
+                    message = self.requests.next() => match message {
+                        Some(message) => self.handle_request(message).await,
                         None => return Ok(None),
                     },
                     () = self.stream.wait() => {}
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
-                        self.progress_due();
+                        self.notify_idle_watches();
                     }
                 }
             }
         }
     }
 
-    async fn take(&mut self, message: Option<pb::WatchRequest>) {
+    async fn handle_request(&mut self, message: Option<pb::WatchRequest>) {
         let Some(message) = message else {
-            self.has_asked_all = true;
+            self.is_half_closed = true;
             return;
         };
         match message.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
-                let call = (self.begin)(&self.api);
+                let call = (self.begin_call)(&self.api);
                 let opened = self.create(&call, create).await;
-                let answer = match self.api.finish(&call, opened) {
-                    Ok(answer) => answer,
-                    Err(failure) => self.refuse(Reason::Refused(Box::new(failure))),
+                let response = match self.api.finish(&call, opened) {
+                    Ok(response) => response,
+                    Err(failure) => self.reject_create(CancelReason::Error(Box::new(failure))),
                 };
-                self.ready.push_back(answer);
+                self.ready.push_back(response);
             }
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
             // A progress request on a stream without watches is ignored.
@@ -173,10 +173,10 @@ where
         &mut self,
         call: &Call,
         message: pb::WatchCreateRequest,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<WatchReply, ApiError> {
         if message.start_revision < 0 {
             let text = "etcdserver: mvcc: required revision has been compacted";
-            return Ok(self.refuse(Reason::Text(text)));
+            return Ok(self.reject_create(CancelReason::Text(text)));
         }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
@@ -191,22 +191,22 @@ where
         };
         let start = message.start_revision;
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
-        self.api.served(call, &view);
+        self.api.report_served(call, &view);
         let number = opened?;
-        let id = match self.id(&message, &range) {
+        let id = match self.assign_id(&message, &range) {
             Ok(id) => id,
             Err(text) => {
                 self.stream.close(number);
-                return Ok(self.refuse(Reason::Text(text)));
+                return Ok(self.reject_create(CancelReason::Text(text)));
             }
         };
-        let watch = Watch {
+        let watch = ActiveWatch {
             number,
             range,
-            wishes: Wishes::of(&message),
+            options: WatchOptions::of(&message),
             start_revision: start,
             progress_notify: message.progress_notify,
-            told: false,
+            has_sent_events: false,
             ended: None,
         };
         self.watches.insert(id, watch);
@@ -215,7 +215,7 @@ where
     }
 
     /// Returns the id for a new watch, or etcd's error text if the range is empty or the requested id is in use.
-    fn id(
+    fn assign_id(
         &mut self,
         message: &pb::WatchCreateRequest,
         range: &RawRange,
@@ -237,7 +237,7 @@ where
         Ok(self.next_id - 1)
     }
 
-    fn refuse(&self, reason: Reason) -> Answer {
+    fn reject_create(&self, reason: CancelReason) -> WatchReply {
         let header = self.api.view_header(&self.stream.view());
         created(header, NO_WATCH, Some(reason))
     }
@@ -248,11 +248,11 @@ where
         };
         self.ids.remove(&watch.number);
         self.stream.close(watch.number);
-        self.behind.retain(|(behind, _)| *behind != id);
+        self.lagging.retain(|(behind, _)| *behind != id);
         true
     }
 
-    fn tell(&mut self, number: u64, news: News) -> Result<(), ApiError> {
+    fn handle_update(&mut self, number: u64, update: WatchUpdate) -> Result<(), ApiError> {
         let Some((id, watch)) = self
             .ids
             .get(&number)
@@ -260,42 +260,44 @@ where
         else {
             return Ok(());
         };
-        let News {
+        let WatchUpdate {
             changes,
             behind,
             ended,
             view,
-        } = news;
+        } = update;
         let header = self.api.view_header(&view);
-        let answers = told(&header, id, changes, &watch.wishes, &view)?;
-        watch.told |= !answers.is_empty();
+        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
+        watch.has_sent_events |= !responses.is_empty();
         watch.ended = ended;
-        self.deliver(answers);
+        self.deliver(responses);
         if let Some(from) = behind {
-            self.behind.push_back((id, from));
-        } else if !self.behind.iter().any(|(behind, _)| *behind == id) {
-            self.end(id, &view);
+            self.lagging.push_back((id, from));
+        } else if !self.lagging.iter().any(|(behind, _)| *behind == id) {
+            self.cancel_if_ended(id, &view);
         }
         Ok(())
     }
 
-    fn deliver(&mut self, answers: Vec<Answer>) {
-        let events = answers.iter().map(|answer| answer.message.events.len());
+    fn deliver(&mut self, responses: Vec<WatchReply>) {
+        let events = responses
+            .iter()
+            .map(|response| response.message.events.len());
         let events = events.sum::<usize>() as u64;
         self.api.node.metrics().events.add(events);
-        self.ready.extend(answers);
+        self.ready.extend(responses);
     }
 
     /// Reads the next batch of events for a lagging watch from the store, or switches the watch to live events once it
     /// has caught up.
-    fn read(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
+    fn catch_up_from_store(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
         let Some(watch) = self.watches.get_mut(&id) else {
             return Ok(());
         };
         let view = match self.stream.caught_up(watch.number, from) {
             Ok(()) => {
                 let view = self.stream.view();
-                self.end(id, &view);
+                self.cancel_if_ended(id, &view);
                 return Ok(());
             }
             Err(view) => view,
@@ -305,38 +307,38 @@ where
         if from < compacted {
             self.close(id);
             self.ready
-                .push_back(answers::compacted(header, id, compacted));
+                .push_back(responses::compacted(header, id, compacted));
             return Ok(());
         }
         let newest = view.state.meta().kv_revision;
         let last = watch.ended.as_ref().map_or(newest, |(last, _)| *last);
         if from > last {
-            self.end(id, &view);
+            self.cancel_if_ended(id, &view);
             return Ok(());
         }
         let wanted = |key: &[u8]| watch.range.contains(key);
         let (changes, next) = view.values.changes(from, last.min(newest), wanted)?;
-        let answers = told(&header, id, changes, &watch.wishes, &view)?;
-        watch.told |= !answers.is_empty();
-        self.deliver(answers);
-        self.behind.push_back((id, next));
+        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
+        watch.has_sent_events |= !responses.is_empty();
+        self.deliver(responses);
+        self.lagging.push_back((id, next));
         Ok(())
     }
 
     /// Cancels a watch if it is marked as ended. Call this only after all events that the watch may see have been
     /// queued.
-    fn end(&mut self, id: i64, view: &View) {
+    fn cancel_if_ended(&mut self, id: i64, view: &View) {
         let ended = self
             .watches
             .get_mut(&id)
             .and_then(|watch| watch.ended.take());
         if let Some((_, reason)) = ended {
             self.close(id);
-            let failure = Failure {
+            let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
-            let reason = Reason::Refused(Box::new(failure));
+            let reason = CancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
             self.ready.push_back(cancelled(header, id, Some(reason)));
         }
@@ -347,11 +349,11 @@ where
     ///
     /// Clients resume a broken watch after the last revision that they received. A notification below a watch's start
     /// revision would move the watch back, so it is withheld.
-    fn progress(&mut self, id: i64) -> bool {
-        let Some(revision) = self.stream.progress().filter(|_| self.behind.is_empty()) else {
+    fn send_progress(&mut self, id: i64) -> bool {
+        let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;
         };
-        let starts_later = |watch: &Watch| watch.start_revision > revision;
+        let starts_later = |watch: &ActiveWatch| watch.start_revision > revision;
         let is_early = match id {
             NO_WATCH => self.watches.values().any(starts_later),
             id => self.watches.get(&id).is_some_and(starts_later),
@@ -361,19 +363,19 @@ where
         }
         let mut header = self.api.view_header(&self.stream.view());
         header.revision = revision + i64::from(planted(Bug::RequestOptionsD));
-        self.ready.push_back(answers::progress(header, id));
+        self.ready.push_back(responses::progress(header, id));
         true
     }
 
-    fn progress_due(&mut self) {
+    fn notify_idle_watches(&mut self) {
         self.next_progress = Instant::now() + self.api.node.config().watch.progress;
-        let quiet = |(id, watch): (&i64, &mut Watch)| {
-            let told = std::mem::take(&mut watch.told);
-            (watch.progress_notify && !told).then_some(*id)
+        let idle = |(id, watch): (&i64, &mut ActiveWatch)| {
+            let has_sent_events = std::mem::take(&mut watch.has_sent_events);
+            (watch.progress_notify && !has_sent_events).then_some(*id)
         };
-        let quiet: Vec<i64> = self.watches.iter_mut().filter_map(quiet).collect();
-        for id in quiet {
-            self.progress(id);
+        let idle: Vec<i64> = self.watches.iter_mut().filter_map(idle).collect();
+        for id in idle {
+            self.send_progress(id);
         }
     }
 }

@@ -1,24 +1,24 @@
 //! Tests of clusters whose members have different versions.
 
-use super::cluster::{Cluster, PATIENCE, read, simulate, write};
-use crate::node::{Hindrance, Node, NodeError, Outcome};
+use super::cluster::{NodeTestCluster, TIMEOUT, read, simulate, write};
+use crate::node::{Node, NodeError, ProposalOutcome, ProposalRejection};
 use crate::state::{Alarm, AlarmChange, Caller, Command, MemberOp, Op, Version, v2};
 use tokio::time::{Instant, sleep};
 
 const OLD: Version = Version::OLDEST;
 const NEW: Version = Version::CURRENT;
 
-async fn propose(node: &Node, op: Op) -> Result<Outcome, NodeError> {
+async fn propose(node: &Node, op: Op) -> Result<ProposalOutcome, NodeError> {
     let command = Command {
         request_id: node.next_request_id(),
         caller: Caller::ANONYMOUS,
         op,
     };
-    node.propose(command, Instant::now() + PATIENCE).await
+    node.propose(command, Instant::now() + TIMEOUT).await
 }
 
 /// Returns an operation that members of the oldest version cannot decode.
-fn newer(value: &str) -> Op {
+fn op_needing_new_version(value: &str) -> Op {
     let path = v2::Path::new(value).unwrap();
     Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
@@ -27,23 +27,23 @@ fn newer(value: &str) -> Op {
 }
 
 /// Returns an operation that some builds of the oldest version would apply differently.
-fn ambiguous() -> Op {
+fn op_with_changed_semantics() -> Op {
     let (id, alarm, active) = (9, Alarm::NoSpace, false);
     Op::Member(MemberOp::Alarm(AlarmChange { id, alarm, active }))
 }
 
-async fn upgrade(cluster: &Cluster, id: u64) {
+async fn upgrade(cluster: &NodeTestCluster, id: u64) {
     cluster.crash(id);
-    cluster.install(id, NEW);
+    cluster.set_version(id, NEW);
     cluster.restart(id);
     let node = cluster.node(id).await;
-    node.barrier(Instant::now() + PATIENCE).await.unwrap();
+    node.barrier(Instant::now() + TIMEOUT).await.unwrap();
 }
 
 #[test]
-fn what_older_members_cannot_read_waits_until_all_are_upgraded() {
+fn entries_that_need_a_new_version_are_rejected_until_all_members_upgrade() {
     simulate(1, 0.0, || async {
-        let cluster = Cluster::start_at(OLD, 3, 1);
+        let cluster = NodeTestCluster::start_at_version(OLD, 3, 1);
         cluster.leader().await;
         for id in cluster.ids() {
             let old = cluster.node(1 + id % 3).await;
@@ -52,20 +52,20 @@ fn what_older_members_cannot_read_waits_until_all_are_upgraded() {
             upgrade(&cluster, id).await;
             if id < 3 {
                 let node = cluster.node(id).await;
-                for op in [newer("/k"), ambiguous()] {
-                    let refused = propose(&node, op).await.unwrap_err();
-                    assert_eq!(refused, NodeError::Hindered(Hindrance::OlderMembers));
+                for op in [op_needing_new_version("/k"), op_with_changed_semantics()] {
+                    let error = propose(&node, op).await.unwrap_err();
+                    assert_eq!(error, NodeError::Hindered(ProposalRejection::OlderMembers));
                 }
             }
         }
         // The cluster version rises automatically after a short wait.
         let node = cluster.node(1).await;
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while node.view().state.version() == OLD {
-            assert!(Instant::now() < patience, "the version does not rise");
+            assert!(Instant::now() < deadline, "the version does not rise");
             sleep(super::cluster::HEARTBEAT).await;
         }
-        for op in [newer("/k"), ambiguous()] {
+        for op in [op_needing_new_version("/k"), op_with_changed_semantics()] {
             propose(&node, op).await.unwrap().result.unwrap();
         }
         cluster.converge().await;
@@ -79,14 +79,14 @@ fn what_older_members_cannot_read_waits_until_all_are_upgraded() {
 }
 
 #[test]
-fn the_version_does_not_rise_while_a_member_is_away() {
+fn cluster_version_does_not_rise_while_a_member_is_down() {
     simulate(2, 0.0, || async {
-        let cluster = Cluster::start_at(OLD, 3, 2);
+        let cluster = NodeTestCluster::start_at_version(OLD, 3, 2);
         cluster.leader().await;
         cluster.crash(3);
         upgrade(&cluster, 1).await;
         upgrade(&cluster, 2).await;
-        sleep(PATIENCE).await;
+        sleep(TIMEOUT).await;
         let node = cluster.node(1).await;
         assert_eq!(node.view().state.version(), OLD);
         // The member returns with its old version and can still apply every entry.
@@ -98,16 +98,16 @@ fn the_version_does_not_rise_while_a_member_is_away() {
 }
 
 #[test]
-fn a_member_does_not_start_that_is_older_than_its_cluster() {
+fn member_older_than_the_cluster_version_does_not_start() {
     simulate(3, 0.0, || async {
-        let cluster = Cluster::start(3, 3);
+        let cluster = NodeTestCluster::start(3, 3);
         let node = cluster.node(1).await;
         write(&node, "k", "v").await.unwrap();
         cluster.converge().await;
         cluster.crash(3);
-        cluster.install(3, OLD);
+        cluster.set_version(3, OLD);
         cluster.restart(3);
-        sleep(PATIENCE).await;
+        sleep(TIMEOUT).await;
         let failure = cluster.failure(3).unwrap();
         for version in [OLD, NEW] {
             assert!(failure.contains(&version.to_string()), "{failure}");

@@ -1,6 +1,6 @@
 //! The register, stored in a real file.
 
-use crate::platform::disk::file::{directory, named, private_file};
+use crate::platform::disk::file::{directory, private_file, with_path_context};
 use crate::platform::disk::slot::{REGISTER_BYTES, Slot};
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -9,35 +9,35 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Offset of the second slot. It is on a different page from the first, and in a different sector on any disk.
-const SLOT_STEP: u64 = 4096;
+const SLOT_STRIDE: u64 = 4096;
 
 /// Pause between two syncs of the register, so that they rarely delay the syncs that requests wait for.
 #[cfg(not(simulated))]
-const PAUSE: Duration = Duration::from_millis(100);
+const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(in crate::platform::disk) struct FileRegister(Arc<Shared>);
+pub(in crate::platform::disk) struct FileRegister(Arc<FileRegisterInner>);
 
 #[derive(Debug)]
-struct Shared {
+struct FileRegisterInner {
     path: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<FileRegisterState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct FileRegisterState {
     /// The open file, set by [`FileRegister::replace`].
     file: Option<Arc<File>>,
     /// Index of the slot to write next.
     next: u64,
     syncing: bool,
-    waiting: Option<Slot>,
+    queued: Option<Slot>,
     failure: Option<io::Error>,
 }
 
 impl FileRegister {
     pub(in crate::platform::disk) fn new(path: PathBuf) -> FileRegister {
-        FileRegister(Arc::new(Shared {
+        FileRegister(Arc::new(FileRegisterInner {
             path,
             state: Mutex::default(),
         }))
@@ -45,7 +45,7 @@ impl FileRegister {
 
     pub(in crate::platform::disk) fn read(&self) -> io::Result<Option<[Slot; 2]>> {
         let path = &self.0.path;
-        named(path, || {
+        with_path_context(path, || {
             let mut file = match File::open(path) {
                 Ok(file) => file,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -53,7 +53,7 @@ impl FileRegister {
             };
             let mut slots = [[0; REGISTER_BYTES]; 2];
             for (at, slot) in (0..).zip(&mut slots) {
-                file.seek(SeekFrom::Start(at * SLOT_STEP))?;
+                file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
                 read_up_to(&mut file, slot)?;
             }
             Ok(Some(slots))
@@ -61,10 +61,10 @@ impl FileRegister {
     }
 
     pub(in crate::platform::disk) fn replace(&self, content: Slot) -> io::Result<()> {
-        let file = named(&self.0.path, || replace(&self.0.path, content))?;
-        *self.0.state() = State {
+        let file = with_path_context(&self.0.path, || replace(&self.0.path, content))?;
+        *self.0.state() = FileRegisterState {
             file: Some(Arc::new(file)),
-            ..State::default()
+            ..FileRegisterState::default()
         };
         Ok(())
     }
@@ -73,32 +73,32 @@ impl FileRegister {
         {
             let mut state = self.0.state();
             if let Some(failure) = state.failure.take() {
-                return named(&self.0.path, || Err(failure));
+                return with_path_context(&self.0.path, || Err(failure));
             }
             if state.syncing {
-                state.waiting = Some(content);
+                state.queued = Some(content);
                 return Ok(());
             }
-            named(&self.0.path, || state.write(content))?;
+            with_path_context(&self.0.path, || state.write(content))?;
             state.syncing = true;
         }
-        behind(Arc::clone(&self.0));
+        sync_in_background(Arc::clone(&self.0));
         Ok(())
     }
 }
 
 /// Syncs the register on a blocking thread of the runtime. Without a runtime no requests are waiting, so it syncs
 /// inline.
-fn behind(shared: Arc<Shared>) {
+fn sync_in_background(shared: Arc<FileRegisterInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
-        handle.spawn_blocking(move || shared.sync(PAUSE));
+        handle.spawn_blocking(move || shared.sync(SYNC_INTERVAL));
         return;
     }
     shared.sync(Duration::ZERO);
 }
 
-impl Shared {
+impl FileRegisterInner {
     /// Syncs the last write, sleeps for `pause`, and repeats with the queued content until none is left.
     fn sync(&self, pause: Duration) {
         loop {
@@ -108,7 +108,7 @@ impl Shared {
             let mut state = self.state();
             let written = synced.and_then(|()| {
                 state.next ^= 1;
-                let waiting = state.waiting.take();
+                let waiting = state.queued.take();
                 waiting.map(|content| state.write(content)).transpose()
             });
             match written {
@@ -126,16 +126,16 @@ impl Shared {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FileRegisterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl FileRegisterState {
     fn write(&self, content: Slot) -> io::Result<()> {
         let file = self.file.as_deref();
         let mut file = file.ok_or_else(|| io::Error::other("not created yet"))?;
-        file.seek(SeekFrom::Start(self.next * SLOT_STEP))?;
+        file.seek(SeekFrom::Start(self.next * SLOT_STRIDE))?;
         file.write_all(&content)
     }
 }
@@ -148,11 +148,11 @@ fn replace(path: &Path, content: Slot) -> io::Result<File> {
     let mut file = private_file().open(&name)?;
     file.set_len(0)?;
     // Give the file its full length up front, so that later syncs need no metadata update.
-    file.set_len(2 * SLOT_STEP)?;
+    file.set_len(2 * SLOT_STRIDE)?;
     for at in 0..2 {
-        file.seek(SeekFrom::Start(at * SLOT_STEP))?;
+        file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
         let mut page = content.to_vec();
-        page.resize(usize::try_from(SLOT_STEP).expect("a page is small"), 0);
+        page.resize(usize::try_from(SLOT_STRIDE).expect("a page is small"), 0);
         file.write_all(&page)?;
     }
     file.sync_all()?;
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_written_in_turn() {
+    fn slots_are_written_alternately() {
         let directory = tempfile::tempdir().unwrap();
         let register = FileRegister::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn while_a_sync_runs_only_the_newest_content_waits() {
+    fn only_the_latest_content_is_queued_during_a_sync() {
         let directory = tempfile::tempdir().unwrap();
         let register = FileRegister::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_file_reads_as_zeros_and_an_unusable_one_is_named() {
+    fn short_file_is_zero_padded_and_io_errors_name_the_path() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();

@@ -14,10 +14,10 @@ use std::io;
 
 /// A small durable value next to the store, kept in two alternately written slots. The handle is valid for one boot.
 #[derive(Debug)]
-pub struct Register(pub(super) Medium);
+pub struct Register(pub(super) RegisterMedium);
 
 #[derive(Debug)]
-pub(super) enum Medium {
+pub(super) enum RegisterMedium {
     File(FileRegister),
     #[cfg(simulated)]
     Simulated {
@@ -33,9 +33,9 @@ impl Register {
     /// Returns an I/O error that names the file.
     pub fn read(&self) -> io::Result<Option<[Slot; 2]>> {
         match &self.0 {
-            Medium::File(file) => file.read(),
+            RegisterMedium::File(file) => file.read(),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.read_register(*epoch),
+            RegisterMedium::Simulated { disk, epoch } => disk.read_register(*epoch),
         }
     }
 
@@ -46,9 +46,9 @@ impl Register {
     /// Returns an I/O error that names the file.
     pub fn replace(&self, content: Slot) -> io::Result<()> {
         match &self.0 {
-            Medium::File(file) => file.replace(content),
+            RegisterMedium::File(file) => file.replace(content),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.replace_register(*epoch, content),
+            RegisterMedium::Simulated { disk, epoch } => disk.replace_register(*epoch, content),
         }
     }
 
@@ -59,9 +59,9 @@ impl Register {
     /// Returns an error if this write or the sync of an earlier write failed.
     pub fn set(&self, content: Slot) -> io::Result<()> {
         match &self.0 {
-            Medium::File(file) => file.set(content),
+            RegisterMedium::File(file) => file.set(content),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.set_register(*epoch, content),
+            RegisterMedium::Simulated { disk, epoch } => disk.set_register(*epoch, content),
         }
     }
 }

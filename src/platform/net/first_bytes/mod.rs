@@ -1,10 +1,10 @@
 //! Handles the start of a connection: closes it if the client stays silent, detects the HTTP version from the first
 //! bytes, and rewrites an `:authority` that HTTP/2 would reject.
 
-mod hosts;
+mod authority_rewriter;
 
-pub(super) use hosts::Protocol;
-use hosts::{Hosts, PREFACE};
+pub(super) use authority_rewriter::HttpVersion;
+use authority_rewriter::{AuthorityRewriter, PREFACE};
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -12,16 +12,16 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 /// Number of bytes read at a time while the stream is being inspected.
-const PART_BYTES: usize = 4_096;
+const READ_CHUNK_BYTES: usize = 4_096;
 
-/// A stream whose protocol has been detected. The bytes consumed for the detection are replayed through [`Hosts`].
-pub(super) struct FirstBytes<S> {
+/// A stream whose protocol has been detected. The bytes consumed for the detection are replayed through [`AuthorityRewriter`].
+pub(super) struct InspectedStream<S> {
     stream: S,
     /// The rewriter for incoming bytes, or `None` once the rest of the stream needs no inspection.
-    hosts: Option<Hosts>,
+    rewriter: Option<AuthorityRewriter>,
 }
 
-impl<S: AsyncRead + Unpin> FirstBytes<S> {
+impl<S: AsyncRead + Unpin> InspectedStream<S> {
     /// Reads from `stream` until its first bytes identify the protocol.
     ///
     /// hyper waits for the HTTP/2 preface without a timeout, so a client that sends one byte could hold a connection
@@ -29,44 +29,47 @@ impl<S: AsyncRead + Unpin> FirstBytes<S> {
     ///
     /// # Errors
     /// Returns the stream's own error, or [`ErrorKind::TimedOut`].
-    pub(super) async fn of(mut stream: S, limit: Duration) -> Result<(Protocol, Self)> {
-        let mut hosts = Hosts::new();
-        let begun = tokio::time::timeout(limit, async {
+    pub(super) async fn detect_protocol(
+        mut stream: S,
+        limit: Duration,
+    ) -> Result<(HttpVersion, Self)> {
+        let mut rewriter = AuthorityRewriter::new();
+        let detection = tokio::time::timeout(limit, async {
             loop {
-                if let Some(protocol) = hosts.protocol() {
+                if let Some(protocol) = rewriter.protocol() {
                     return Ok::<_, Error>(protocol);
                 }
                 let mut part = [0; PREFACE.len()];
                 let count = stream.read(&mut part).await?;
-                hosts.take(&part[..count]);
+                rewriter.feed(&part[..count]);
             }
         });
-        let silence = |_| Error::new(ErrorKind::TimedOut, "the client did not begin to speak");
-        let protocol = begun.await.map_err(silence)??;
-        let hosts = Some(hosts);
-        Ok((protocol, FirstBytes { stream, hosts }))
+        let timed_out = |_| Error::new(ErrorKind::TimedOut, "the client did not begin to speak");
+        let protocol = detection.await.map_err(timed_out)??;
+        let rewriter = Some(rewriter);
+        Ok((protocol, InspectedStream { stream, rewriter }))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for InspectedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
-        while let Some(mut hosts) = self.hosts.take() {
-            if hosts.hand_out(buffer) {
-                self.hosts = Some(hosts);
+        while let Some(mut rewriter) = self.rewriter.take() {
+            if rewriter.drain_into(buffer) {
+                self.rewriter = Some(rewriter);
                 return Poll::Ready(Ok(()));
             }
-            if !hosts.is_over() {
-                let mut part = [0; PART_BYTES];
+            if !rewriter.is_done() {
+                let mut part = [0; READ_CHUNK_BYTES];
                 let mut part = ReadBuf::new(&mut part);
                 let read = Pin::new(&mut self.stream).poll_read(cx, &mut part);
                 if read.is_ready() {
-                    hosts.take(part.filled());
+                    rewriter.feed(part.filled());
                 }
-                self.hosts = Some(hosts);
+                self.rewriter = Some(rewriter);
                 ready!(read)?;
             }
         }
@@ -74,7 +77,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for FirstBytes<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for InspectedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -15,12 +15,12 @@ const CALLS_MIN: usize = 8;
 
 /// An executor that spawns and counts the calls of one connection, so that their writes can be coalesced.
 #[derive(Clone, Default)]
-pub(in crate::platform::net) struct Coalescing {
+pub(in crate::platform::net) struct CoalescingExecutor {
     /// Counter of open calls, each of which holds a weak reference to it.
     calls: Arc<()>,
 }
 
-impl Coalescing {
+impl CoalescingExecutor {
     /// Drives `connection`. While many calls are open, it yields to other ready tasks once after each wake-up.
     pub(in crate::platform::net) async fn drive<F: Future>(&self, connection: F) -> F::Output {
         let mut connection = pin!(connection);
@@ -38,7 +38,7 @@ impl Coalescing {
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Coalescing {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for CoalescingExecutor {
     fn execute(&self, call: F) {
         let open = Arc::downgrade(&self.calls);
         tokio::spawn(call.map(move |()| drop(open)));
@@ -48,22 +48,22 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Coalesc
 #[cfg(test)]
 #[cfg(not(simulated))]
 mod tests {
-    use super::Coalescing;
+    use super::CoalescingExecutor;
     use hyper::rt::Executor as _;
     use tokio::sync::mpsc;
 
     const CALLS: usize = 50;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn answers_that_are_ready_together_are_written_together() {
-        let coalescing = Coalescing::default();
+    async fn responses_that_are_ready_together_are_written_together() {
+        let coalescing = CoalescingExecutor::default();
         let executor = coalescing.clone();
         let connection = async move {
-            let (answer, mut answers) = mpsc::unbounded_channel();
-            for answer in std::iter::repeat_n(answer, CALLS) {
-                executor.execute(async move { answer.send(()).unwrap() });
+            let (sender, mut receiver) = mpsc::unbounded_channel();
+            for sender in std::iter::repeat_n(sender, CALLS) {
+                executor.execute(async move { sender.send(()).unwrap() });
             }
-            answers.recv_many(&mut Vec::new(), CALLS).await
+            receiver.recv_many(&mut Vec::new(), CALLS).await
         };
         let first_write = tokio::spawn(async move { coalescing.drive(connection).await });
         assert_eq!(first_write.await.unwrap(), CALLS);

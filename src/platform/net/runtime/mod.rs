@@ -2,7 +2,7 @@
 
 mod coalescing;
 
-pub(super) use coalescing::Coalescing;
+pub(super) use coalescing::CoalescingExecutor;
 
 use crate::platform::Sleep;
 use std::pin::Pin;

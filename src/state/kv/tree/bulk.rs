@@ -1,31 +1,37 @@
 //! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
-use super::keys::Keys;
-use super::{BRANCH_MAX, Child, KEY_BYTES_MAX, LEAF_MAX, Node, Tree};
-use crate::state::kv::version::Latest;
+use super::keys::PackedKeys;
+use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, LEAF_MAX, Subtree, TreeNode};
+use crate::state::kv::version::LatestVersion;
 
-impl Tree {
+impl KeyTree {
     /// Builds a tree from keys that are sorted and distinct.
     pub(in crate::state::kv) fn from_sorted<'k>(
-        keys: impl Iterator<Item = (&'k [u8], Latest)>,
-    ) -> Tree {
-        let mut nodes = level(keys, LEAF_MAX, |keys, latest| Node::Leaf { keys, latest });
+        keys: impl Iterator<Item = (&'k [u8], LatestVersion)>,
+    ) -> KeyTree {
+        let mut nodes = build_level(keys, LEAF_MAX, |keys, latest| TreeNode::Leaf {
+            keys,
+            latest,
+        });
         while nodes.len() > 1 {
-            nodes = level(nodes.into_iter(), BRANCH_MAX, |from, children| {
-                Node::Branch { from, children }
+            nodes = build_level(nodes.into_iter(), BRANCH_MAX, |separators, children| {
+                TreeNode::Branch {
+                    separators,
+                    children,
+                }
             });
         }
         let root = nodes.pop().map(|(_, root)| root).unwrap_or_default();
-        Tree { root }
+        KeyTree { root }
     }
 }
 
 /// Packs `items` into nodes of at most `most` items, and returns each node with its first key.
-fn level<'k, T>(
+fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,
-    node: impl Fn(Keys, Vec<T>) -> Node,
-) -> Vec<(&'k [u8], Child)> {
+    node: impl Fn(PackedKeys, Vec<T>) -> TreeNode,
+) -> Vec<(&'k [u8], Subtree)> {
     let mut items = items.peekable();
     let mut nodes = Vec::new();
     while let Some(&(first, _)) = items.peek() {
@@ -42,7 +48,7 @@ fn level<'k, T>(
             packed.push(item);
         }
         packed.shrink_to_fit();
-        nodes.push((first, Child::new(node(Keys::new(&keys), packed))));
+        nodes.push((first, Subtree::new(node(PackedKeys::new(&keys), packed))));
     }
     nodes
 }

@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 /// Sorted, distinct keys packed into one buffer. Clones share the buffer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Keys {
+pub(super) struct PackedKeys {
     /// The concatenated keys.
     bytes: Arc<[u8]>,
     /// End offset of each key in `bytes`.
     ends: Arc<[u32]>,
 }
 
-impl Keys {
+impl PackedKeys {
     /// Packs a copy of `keys`, which must be sorted.
-    pub(super) fn new(keys: &[&[u8]]) -> Keys {
+    pub(super) fn new(keys: &[&[u8]]) -> PackedKeys {
         let mut end = 0;
         let ends = keys.iter().map(|key| {
             end += key.len();
             offset(end)
         });
-        Keys {
+        PackedKeys {
             bytes: keys.concat().into(),
             ends: ends.collect(),
         }
@@ -38,8 +38,8 @@ impl Keys {
     }
 
     /// Returns the key at an index.
-    pub(super) fn get(&self, place: usize) -> &[u8] {
-        &self.bytes[self.start(place)..self.start(place + 1)]
+    pub(super) fn get(&self, index: usize) -> &[u8] {
+        &self.bytes[self.start(index)..self.start(index + 1)]
     }
 
     /// Binary search: returns `Ok` with the index of `key`, or `Err` with the index at which to insert it.
@@ -57,32 +57,32 @@ impl Keys {
     }
 
     /// Returns a copy in which the keys in an index range are replaced by `key`, or removed if it is `None`.
-    pub(super) fn replaced(&self, places: Range<usize>, key: Option<&[u8]>) -> Keys {
-        let (start, end) = (self.start(places.start), self.start(places.end));
+    pub(super) fn replaced(&self, indices: Range<usize>, key: Option<&[u8]>) -> PackedKeys {
+        let (start, end) = (self.start(indices.start), self.start(indices.end));
         let new = key.unwrap_or_default();
         let bytes = [&self.bytes[..start], new, &self.bytes[end..]].concat();
-        let behind = self.ends[places.end..].iter();
-        let behind = behind.map(|old| offset(*old as usize - end + start + new.len()));
-        let before = self.ends[..places.start].iter().copied();
+        let after = self.ends[indices.end..].iter();
+        let after = after.map(|old| offset(*old as usize - end + start + new.len()));
+        let before = self.ends[..indices.start].iter().copied();
         let ends = before.chain(key.map(|key| offset(start + key.len())));
-        Keys {
+        PackedKeys {
             bytes: bytes.into(),
-            ends: ends.chain(behind).collect(),
+            ends: ends.chain(after).collect(),
         }
     }
 
     /// Returns these keys followed by `others`, which must all sort after them.
-    pub(super) fn joined(&self, others: &Keys) -> Keys {
-        let behind = others.ends.iter();
-        let behind = behind.map(|end| offset(*end as usize + self.bytes()));
-        Keys {
+    pub(super) fn joined(&self, others: &PackedKeys) -> PackedKeys {
+        let after = others.ends.iter();
+        let after = after.map(|end| offset(*end as usize + self.bytes()));
+        PackedKeys {
             bytes: [&self.bytes[..], &others.bytes].concat().into(),
-            ends: self.ends.iter().copied().chain(behind).collect(),
+            ends: self.ends.iter().copied().chain(after).collect(),
         }
     }
 
-    fn start(&self, place: usize) -> usize {
-        place
+    fn start(&self, index: usize) -> usize {
+        index
             .checked_sub(1)
             .map_or(0, |last| self.ends[last] as usize)
     }

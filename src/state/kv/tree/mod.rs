@@ -5,8 +5,8 @@ mod bulk;
 mod keys;
 mod walk;
 
-use super::version::Latest;
-use keys::Keys;
+use super::version::LatestVersion;
+use keys::PackedKeys;
 use std::sync::Arc;
 
 /// Maximum number of keys in a leaf. A change copies one leaf and the branches above it.
@@ -19,39 +19,39 @@ const BRANCH_MAX: usize = 32;
 const KEY_BYTES_MAX: usize = 16 << 10;
 
 /// After a removal, a node is merged with its neighbour if together they have at most this many keys or children.
-const JOINED_MAX: usize = BRANCH_MAX / 2;
+const MERGE_MAX: usize = BRANCH_MAX / 2;
 
 /// B+ tree that maps each key to its latest version. Clones share structure.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tree {
-    root: Child,
+pub(super) struct KeyTree {
+    root: Subtree,
 }
 
 /// A tree node with statistics about all keys below it.
 #[derive(Clone, Debug, Default)]
-struct Child {
-    node: Arc<Node>,
-    sum: Sum,
+struct Subtree {
+    node: Arc<TreeNode>,
+    stats: SubtreeStats,
 }
 
 #[derive(Clone, Debug)]
-enum Node {
+enum TreeNode {
     Leaf {
-        keys: Keys,
-        latest: Vec<Latest>,
+        keys: PackedKeys,
+        latest: Vec<LatestVersion>,
     },
     Branch {
         /// Separator key of each child. It is at most the child's first key and greater than all keys of the previous
         /// child. The separator of the first child is never used.
-        from: Keys,
-        children: Vec<Child>,
+        separators: PackedKeys,
+        children: Vec<Subtree>,
     },
 }
 
-impl Default for Node {
-    fn default() -> Node {
-        Node::Leaf {
-            keys: Keys::default(),
+impl Default for TreeNode {
+    fn default() -> TreeNode {
+        TreeNode::Leaf {
+            keys: PackedKeys::default(),
             latest: Vec::new(),
         }
     }
@@ -59,58 +59,62 @@ impl Default for Node {
 
 /// Aggregate statistics of the keys in a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Sum {
+struct SubtreeStats {
     live: usize,
     /// Number of keys whose latest version is a tombstone.
-    gone: usize,
+    tombstones: usize,
     /// Highest revision at which any of the keys changed.
-    changed: i64,
+    last_changed: i64,
 }
 
-impl Sum {
-    fn and(self, other: Sum) -> Sum {
-        Sum {
+impl SubtreeStats {
+    fn combine(self, other: SubtreeStats) -> SubtreeStats {
+        SubtreeStats {
             live: self.live + other.live,
-            gone: self.gone + other.gone,
-            changed: self.changed.max(other.changed),
+            tombstones: self.tombstones + other.tombstones,
+            last_changed: self.last_changed.max(other.last_changed),
         }
     }
 
     /// Returns the statistics after the version `new` has replaced the older version `previous`.
-    fn with(self, new: &Latest, previous: Option<&Latest>) -> Sum {
-        let previous = previous.map(Sum::of).unwrap_or_default();
-        let sum = self.and(Sum::of(new));
-        Sum {
-            live: sum.live - previous.live,
-            gone: sum.gone - previous.gone,
-            changed: sum.changed,
+    fn replace_version(
+        self,
+        new: &LatestVersion,
+        previous: Option<&LatestVersion>,
+    ) -> SubtreeStats {
+        let previous = previous.map(SubtreeStats::of).unwrap_or_default();
+        let stats = self.combine(SubtreeStats::of(new));
+        SubtreeStats {
+            live: stats.live - previous.live,
+            tombstones: stats.tombstones - previous.tombstones,
+            last_changed: stats.last_changed,
         }
     }
 
-    fn of(latest: &Latest) -> Sum {
-        let is_gone = latest.version.tombstone;
-        Sum {
-            live: usize::from(!is_gone),
-            gone: usize::from(is_gone),
-            changed: latest.at.main,
+    fn of(latest: &LatestVersion) -> SubtreeStats {
+        let is_tombstone = latest.version.tombstone;
+        SubtreeStats {
+            live: usize::from(!is_tombstone),
+            tombstones: usize::from(is_tombstone),
+            last_changed: latest.at.main,
         }
     }
 }
 
-impl Tree {
+impl KeyTree {
     /// Returns the number of live keys.
-    pub(super) fn live(&self) -> usize {
-        self.root.sum.live
+    pub(super) fn live_count(&self) -> usize {
+        self.root.stats.live
     }
 
     /// Sets the latest version of `key` and returns the previous one. An existing key keeps its id.
-    pub(super) fn insert(&mut self, key: &[u8], latest: Latest) -> Option<Latest> {
+    pub(super) fn insert(&mut self, key: &[u8], latest: LatestVersion) -> Option<LatestVersion> {
         let (previous, split) = self.root.insert(key, latest);
-        if let Some((from, right)) = split {
+        if let Some((separator, right)) = split {
             let left = std::mem::take(&mut self.root);
-            let first = Keys::default().replaced(0..0, Some(&[]));
-            self.root = Child::new(Node::Branch {
-                from: first.replaced(1..1, Some(&from)),
+            let first = PackedKeys::default().replaced(0..0, Some(&[]));
+            self.root = Subtree::new(TreeNode::Branch {
+                separators: first.replaced(1..1, Some(&separator)),
                 children: vec![left, right],
             });
         }
@@ -120,7 +124,7 @@ impl Tree {
     /// Removes a key from the tree.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.root.remove(key);
-        while let Node::Branch { children, .. } = &*self.root.node
+        while let TreeNode::Branch { children, .. } = &*self.root.node
             && children.len() <= 1
         {
             self.root = children.first().cloned().unwrap_or_default();
@@ -129,48 +133,52 @@ impl Tree {
 }
 
 /// Result of a possible node split: the new right sibling and its separator key.
-type Split = Option<(Box<[u8]>, Child)>;
+type NodeSplit = Option<(Box<[u8]>, Subtree)>;
 
-impl Child {
-    fn new(node: Node) -> Child {
-        let sum = node.sum();
+impl Subtree {
+    fn new(node: TreeNode) -> Subtree {
+        let stats = node.sum();
         let node = Arc::new(node);
-        Child { node, sum }
+        Subtree { node, stats }
     }
 
-    fn insert(&mut self, key: &[u8], new: Latest) -> (Option<Latest>, Split) {
+    fn insert(&mut self, key: &[u8], new: LatestVersion) -> (Option<LatestVersion>, NodeSplit) {
         let node = Arc::make_mut(&mut self.node);
         let (previous, grown) = match node {
-            Node::Leaf { keys, latest } => match keys.search(key) {
-                Ok(place) => {
-                    let id = latest[place].id;
-                    let previous = std::mem::replace(&mut latest[place], Latest { id, ..new });
+            TreeNode::Leaf { keys, latest } => match keys.search(key) {
+                Ok(index) => {
+                    let id = latest[index].id;
+                    let previous =
+                        std::mem::replace(&mut latest[index], LatestVersion { id, ..new });
                     (Some(previous), None)
                 }
-                Err(place) => {
-                    *keys = keys.replaced(place..place, Some(key));
+                Err(index) => {
+                    *keys = keys.replaced(index..index, Some(key));
                     latest.reserve_exact(1);
-                    latest.insert(place, new);
-                    (None, Some(place))
+                    latest.insert(index, new);
+                    (None, Some(index))
                 }
             },
-            Node::Branch { from, children } => {
-                let place = child_of(from, key);
-                let (previous, split) = children[place].insert(key, new);
+            TreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let index = child_of(separators, key);
+                let (previous, split) = children[index].insert(key, new);
                 let grown = split.map(|(first, right)| {
-                    let place = place + 1;
-                    *from = from.replaced(place..place, Some(&first));
+                    let index = index + 1;
+                    *separators = separators.replaced(index..index, Some(&first));
                     children.reserve_exact(1);
-                    children.insert(place, right);
-                    place
+                    children.insert(index, right);
+                    index
                 });
                 (previous, grown)
             }
         };
-        let split = grown.and_then(|place| node.split(place));
-        self.sum = match &split {
+        let split = grown.and_then(|index| node.split(index));
+        self.stats = match &split {
             Some(_) => node.sum(),
-            None => self.sum.with(&new, previous.as_ref()),
+            None => self.stats.replace_version(&new, previous.as_ref()),
         };
         (previous, split)
     }
@@ -178,45 +186,48 @@ impl Child {
     fn remove(&mut self, key: &[u8]) {
         let node = Arc::make_mut(&mut self.node);
         match node {
-            Node::Leaf { keys, latest } => {
-                if let Ok(place) = keys.search(key) {
-                    *keys = keys.replaced(place..place + 1, None);
-                    latest.remove(place);
+            TreeNode::Leaf { keys, latest } => {
+                if let Ok(index) = keys.search(key) {
+                    *keys = keys.replaced(index..index + 1, None);
+                    latest.remove(index);
                 }
             }
-            Node::Branch { from, children } => {
-                let place = child_of(from, key);
-                children[place].remove(key);
-                if children[place].node.len() == 0 {
-                    *from = from.replaced(place..place + 1, None);
-                    children.remove(place);
+            TreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let index = child_of(separators, key);
+                children[index].remove(key);
+                if children[index].node.len() == 0 {
+                    *separators = separators.replaced(index..index + 1, None);
+                    children.remove(index);
                 } else {
-                    let left = place.min(children.len().saturating_sub(2));
-                    join(from, children, left);
+                    let left = index.min(children.len().saturating_sub(2));
+                    merge_siblings(separators, children, left);
                 }
             }
         }
-        self.sum = node.sum();
+        self.stats = node.sum();
     }
 }
 
 /// Merges the children at `left` and `left + 1` if they are small enough together.
-fn join(from: &mut Keys, children: &mut Vec<Child>, left: usize) {
+fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
     };
-    if children[left].node.len() + right.node.len() > JOINED_MAX {
+    if children[left].node.len() + right.node.len() > MERGE_MAX {
         return;
     }
     let right = children.remove(left + 1);
-    let first = from.get(left + 1).to_owned();
-    *from = from.replaced(left + 1..left + 2, None);
+    let first = separators.get(left + 1).to_owned();
+    *separators = separators.replaced(left + 1..left + 2, None);
     let child = &mut children[left];
-    child.sum = child.sum.and(right.sum);
+    child.stats = child.stats.combine(right.stats);
     match (Arc::make_mut(&mut child.node), &*right.node) {
         (
-            Node::Leaf { keys, latest },
-            Node::Leaf {
+            TreeNode::Leaf { keys, latest },
+            TreeNode::Leaf {
                 keys: more,
                 latest: newer,
             },
@@ -225,78 +236,84 @@ fn join(from: &mut Keys, children: &mut Vec<Child>, left: usize) {
             latest.extend_from_slice(newer);
         }
         (
-            Node::Branch { from, children },
-            Node::Branch {
-                from: more,
+            TreeNode::Branch {
+                separators,
+                children,
+            },
+            TreeNode::Branch {
+                separators: more,
                 children: others,
             },
         ) => {
-            *from = from.joined(&more.replaced(0..1, Some(&first)));
+            *separators = separators.joined(&more.replaced(0..1, Some(&first)));
             children.extend_from_slice(others);
         }
         _ => unreachable!("all leaves are equally deep"),
     }
 }
 
-impl Node {
+impl TreeNode {
     fn len(&self) -> usize {
         match self {
-            Node::Leaf { latest, .. } => latest.len(),
-            Node::Branch { children, .. } => children.len(),
+            TreeNode::Leaf { latest, .. } => latest.len(),
+            TreeNode::Branch { children, .. } => children.len(),
         }
     }
 
-    fn sum(&self) -> Sum {
+    fn sum(&self) -> SubtreeStats {
         match self {
-            Node::Leaf { latest, .. } => latest.iter().map(Sum::of).fold(Sum::default(), Sum::and),
-            Node::Branch { children, .. } => {
-                let sums = children.iter().map(|child| child.sum);
-                sums.fold(Sum::default(), Sum::and)
+            TreeNode::Leaf { latest, .. } => latest
+                .iter()
+                .map(SubtreeStats::of)
+                .fold(SubtreeStats::default(), SubtreeStats::combine),
+            TreeNode::Branch { children, .. } => {
+                let sums = children.iter().map(|child| child.stats);
+                sums.fold(SubtreeStats::default(), SubtreeStats::combine)
             }
         }
     }
 
     /// Splits a node if an insertion at index `grown` has made it too large. It is normally split in half. After an
     /// insertion at the end, only the last item moves, so that sequential keys leave full nodes behind.
-    fn split(&mut self, grown: usize) -> Split {
+    fn split(&mut self, grown: usize) -> NodeSplit {
         let len = self.len();
-        let (keys, most) = match self {
-            Node::Leaf { keys, .. } => (keys, LEAF_MAX),
-            Node::Branch { from, .. } => (from, BRANCH_MAX),
+        let (keys, max_len) = match self {
+            TreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
+            TreeNode::Branch { separators, .. } => (separators, BRANCH_MAX),
         };
         let is_long = len > 1 && keys.bytes() > KEY_BYTES_MAX;
-        if len <= most && !is_long {
+        if len <= max_len && !is_long {
             return None;
         }
         let at = if grown + 1 == len { len - 1 } else { len / 2 };
         let first = keys.get(at).into();
-        let behind = keys.replaced(0..at, None);
+        let tail = keys.replaced(0..at, None);
         *keys = keys.replaced(at..len, None);
         let right = match self {
-            Node::Leaf { latest, .. } => Node::Leaf {
-                keys: behind,
-                latest: halved(latest, at),
+            TreeNode::Leaf { latest, .. } => TreeNode::Leaf {
+                keys: tail,
+                latest: split_and_shrink(latest, at),
             },
-            Node::Branch { children, .. } => Node::Branch {
-                from: behind,
-                children: halved(children, at),
+            TreeNode::Branch { children, .. } => TreeNode::Branch {
+                separators: tail,
+                children: split_and_shrink(children, at),
             },
         };
-        Some((first, Child::new(right)))
+        Some((first, Subtree::new(right)))
     }
 }
 
 /// Returns the index of the child whose subtree would contain `key`.
-fn child_of(from: &Keys, key: &[u8]) -> usize {
-    match from.search(key) {
-        Ok(place) => place,
-        Err(place) => place.saturating_sub(1),
+fn child_of(separators: &PackedKeys, key: &[u8]) -> usize {
+    match separators.search(key) {
+        Ok(index) => index,
+        Err(index) => index.saturating_sub(1),
     }
 }
 
 /// Splits off the items from `at` on, and frees the unused capacity of `list`.
-fn halved<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
-    let behind = list.split_off(at);
+fn split_and_shrink<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
+    let tail = list.split_off(at);
     list.shrink_to_fit();
-    behind
+    tail
 }

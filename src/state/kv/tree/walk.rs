@@ -1,19 +1,19 @@
 //! Lookups, range scans and range counts on the key tree.
 
-use super::{Child, Latest, Node, Tree, child_of};
+use super::{KeyTree, LatestVersion, Subtree, TreeNode, child_of};
 use crate::state::key_range::{KeyRange, UpperBound};
 use std::ops::ControlFlow;
 
 /// Bounds of a scan: inclusive start and exclusive end. `None` means unbounded.
 #[derive(Clone, Copy, Debug, Default)]
-struct Ends<'k> {
+struct ScanBounds<'k> {
     start: Option<&'k [u8]>,
     end: Option<&'k [u8]>,
 }
 
-impl<'k> Ends<'k> {
-    fn of(range: &'k KeyRange) -> Ends<'k> {
-        Ends {
+impl<'k> ScanBounds<'k> {
+    fn of(range: &'k KeyRange) -> ScanBounds<'k> {
+        ScanBounds {
             start: Some(&range.start),
             end: match &range.end {
                 UpperBound::Before(end) => Some(end),
@@ -24,24 +24,27 @@ impl<'k> Ends<'k> {
 
     /// Returns the bounds for one of the scanned children `first` to `last`. The children in between are scanned
     /// completely.
-    fn of_child(self, place: usize, first: usize, last: usize) -> Ends<'k> {
-        Ends {
-            start: self.start.filter(|_| place == first),
-            end: self.end.filter(|_| place == last),
+    fn of_child(self, index: usize, first: usize, last: usize) -> ScanBounds<'k> {
+        ScanBounds {
+            start: self.start.filter(|_| index == first),
+            end: self.end.filter(|_| index == last),
         }
     }
 }
 
-impl Tree {
+impl KeyTree {
     /// Returns the latest version of `key`, which may be a tombstone.
-    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&Latest> {
+    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&LatestVersion> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                Node::Leaf { keys, latest } => {
-                    return keys.search(key).ok().map(|place| &latest[place]);
+                TreeNode::Leaf { keys, latest } => {
+                    return keys.search(key).ok().map(|index| &latest[index]);
                 }
-                Node::Branch { from, children } => node = &children[child_of(from, key)].node,
+                TreeNode::Branch {
+                    separators,
+                    children,
+                } => node = &children[child_of(separators, key)].node,
             }
         }
     }
@@ -50,14 +53,14 @@ impl Tree {
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
-        mut visit: impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
     ) {
-        let _ = self.root.visit(Ends::of(range), &mut visit);
+        let _ = self.root.visit(ScanBounds::of(range), &mut visit);
     }
 
     /// Calls `visit` for every key, in order.
-    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &Latest)) {
-        let _ = self.root.visit(Ends::default(), &mut |key, latest| {
+    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &LatestVersion)) {
+        let _ = self.root.visit(ScanBounds::default(), &mut |key, latest| {
             visit(key, latest);
             ControlFlow::Continue(())
         });
@@ -69,16 +72,19 @@ impl Tree {
         &self,
         range: &KeyRange,
         revision: i64,
-        was_alive: &impl Fn(&Latest) -> bool,
+        was_alive: &impl Fn(&LatestVersion) -> bool,
     ) -> usize {
-        self.root.count(Ends::of(range), revision, was_alive)
+        self.root.count(ScanBounds::of(range), revision, was_alive)
     }
 
     /// Returns the keys whose latest version is a tombstone written at or before `revision`.
-    pub(in crate::state) fn gone_before(&self, revision: i64) -> Vec<(Box<[u8]>, Latest)> {
-        let mut gone = Vec::new();
-        self.root.collect_gone(revision, &mut gone);
-        gone
+    pub(in crate::state) fn tombstones_up_to(
+        &self,
+        revision: i64,
+    ) -> Vec<(Box<[u8]>, LatestVersion)> {
+        let mut tombstones = Vec::new();
+        self.root.collect_tombstones(revision, &mut tombstones);
+        tombstones
     }
 
     /// Calls `visit` in order for the keys from `start` on, until `visit` breaks. Skips leaves that contain no
@@ -86,47 +92,64 @@ impl Tree {
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],
-        mut visit: impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         self.root.visit_near_tombstones(Some(start), &mut visit)
     }
 }
 
-impl Child {
+impl Subtree {
     fn visit(
         &self,
-        ends: Ends<'_>,
-        visit: &mut impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        bounds: ScanBounds<'_>,
+        visit: &mut impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                let (first, behind) = keys.places(ends);
-                (first..behind).try_for_each(|place| visit(keys.get(place), &latest[place]))
+            TreeNode::Leaf { keys, latest } => {
+                let (first, past_last) = keys.index_range(bounds);
+                (first..past_last).try_for_each(|index| visit(keys.get(index), &latest[index]))
             }
-            Node::Branch { from, children } => {
-                let (first, last) = (first_child(from, ends), last_child(from, ends));
-                (first..=last).try_for_each(|place| {
-                    children[place].visit(ends.of_child(place, first, last), visit)
+            TreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let (first, last) = (
+                    first_child(separators, bounds),
+                    last_child(separators, bounds),
+                );
+                (first..=last).try_for_each(|index| {
+                    children[index].visit(bounds.of_child(index, first, last), visit)
                 })
             }
         }
     }
 
-    fn count(&self, ends: Ends<'_>, revision: i64, was_alive: &impl Fn(&Latest) -> bool) -> usize {
-        if ends.start.is_none() && ends.end.is_none() && self.sum.changed <= revision {
-            return self.sum.live;
+    fn count(
+        &self,
+        bounds: ScanBounds<'_>,
+        revision: i64,
+        was_alive: &impl Fn(&LatestVersion) -> bool,
+    ) -> usize {
+        if bounds.start.is_none() && bounds.end.is_none() && self.stats.last_changed <= revision {
+            return self.stats.live;
         }
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                let (first, behind) = keys.places(ends);
-                let within = latest[first..behind].iter();
+            TreeNode::Leaf { keys, latest } => {
+                let (first, past_last) = keys.index_range(bounds);
+                let within = latest[first..past_last].iter();
                 within.filter(|latest| was_alive(latest)).count()
             }
-            Node::Branch { from, children } => {
-                let (first, last) = (first_child(from, ends), last_child(from, ends));
-                let of = |place: usize| {
-                    let ends = ends.of_child(place, first, last);
-                    children[place].count(ends, revision, was_alive)
+            TreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let (first, last) = (
+                    first_child(separators, bounds),
+                    last_child(separators, bounds),
+                );
+                let of = |index: usize| {
+                    let bounds = bounds.of_child(index, first, last);
+                    children[index].count(bounds, revision, was_alive)
                 };
                 (first..=last).map(of).sum()
             }
@@ -136,56 +159,63 @@ impl Child {
     fn visit_near_tombstones(
         &self,
         start: Option<&[u8]>,
-        visit: &mut impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        visit: &mut impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        if self.sum.gone == 0 {
+        if self.stats.tombstones == 0 {
             return ControlFlow::Continue(());
         }
-        let ends = Ends { start, end: None };
-        let Node::Branch { from, children } = &*self.node else {
-            return self.visit(ends, visit);
+        let bounds = ScanBounds { start, end: None };
+        let TreeNode::Branch {
+            separators,
+            children,
+        } = &*self.node
+        else {
+            return self.visit(bounds, visit);
         };
-        let first = first_child(from, ends);
-        (first..children.len()).try_for_each(|place| {
-            children[place].visit_near_tombstones(start.filter(|_| place == first), visit)
+        let first = first_child(separators, bounds);
+        (first..children.len()).try_for_each(|index| {
+            children[index].visit_near_tombstones(start.filter(|_| index == first), visit)
         })
     }
 
-    fn collect_gone(&self, revision: i64, gone: &mut Vec<(Box<[u8]>, Latest)>) {
-        if self.sum.gone == 0 {
+    fn collect_tombstones(&self, revision: i64, tombstones: &mut Vec<(Box<[u8]>, LatestVersion)>) {
+        if self.stats.tombstones == 0 {
             return;
         }
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                for (place, latest) in latest.iter().enumerate() {
+            TreeNode::Leaf { keys, latest } => {
+                for (index, latest) in latest.iter().enumerate() {
                     if latest.version.tombstone && latest.at.main <= revision {
-                        gone.push((keys.get(place).into(), *latest));
+                        tombstones.push((keys.get(index).into(), *latest));
                     }
                 }
             }
-            Node::Branch { children, .. } => {
+            TreeNode::Branch { children, .. } => {
                 for child in children {
-                    child.collect_gone(revision, gone);
+                    child.collect_tombstones(revision, tombstones);
                 }
             }
         }
     }
 }
 
-impl super::Keys {
+impl super::PackedKeys {
     /// Returns the start and exclusive end index of the keys within the bounds.
-    fn places(&self, ends: Ends<'_>) -> (usize, usize) {
-        let place = |key| self.search(key).unwrap_or_else(|place| place);
-        let first = ends.start.map_or(0, place);
-        (first, ends.end.map_or(self.len(), place).max(first))
+    fn index_range(&self, bounds: ScanBounds<'_>) -> (usize, usize) {
+        let index = |key| self.search(key).unwrap_or_else(|index| index);
+        let first = bounds.start.map_or(0, index);
+        (first, bounds.end.map_or(self.len(), index).max(first))
     }
 }
 
-fn first_child(from: &super::Keys, ends: Ends<'_>) -> usize {
-    ends.start.map_or(0, |start| child_of(from, start))
+fn first_child(separators: &super::PackedKeys, bounds: ScanBounds<'_>) -> usize {
+    bounds.start.map_or(0, |start| child_of(separators, start))
 }
 
-fn last_child(from: &super::Keys, ends: Ends<'_>) -> usize {
-    ends.end
-        .map_or(from.len().saturating_sub(1), |end| child_of(from, end))
+fn last_child(separators: &super::PackedKeys, bounds: ScanBounds<'_>) -> usize {
+    bounds
+        .end
+        .map_or(separators.len().saturating_sub(1), |end| {
+            child_of(separators, end)
+        })
 }

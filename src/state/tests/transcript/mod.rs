@@ -12,24 +12,24 @@
 //! After each entry, the runner asserts that a rejected entry changed nothing, and that the state can be restored both
 //! from its own image and from the writes sent to the store.
 
-mod language;
+mod parse;
 mod show;
 
-use super::folded_store::FoldedStore;
+use super::memory_store::MemoryStore;
 use crate::state::*;
-use language::{Login, Request, Row};
+use parse::{LoginCommand, TranscriptCommand, TranscriptRow};
 use std::collections::BTreeMap;
 
 /// The state and store on which one transcript runs.
-struct Runner {
+struct TranscriptRunner {
     state: State,
-    store: FoldedStore,
+    store: MemoryStore,
     /// Issued tokens by the name from their `login` row, each with the epoch at which it was issued.
     tokens: BTreeMap<String, (TokenKey, u64)>,
 }
 
-impl Runner {
-    fn new() -> Runner {
+impl TranscriptRunner {
+    fn new() -> TranscriptRunner {
         // The cluster is created with one member, which has not started.
         let first = MemberRecord {
             peer_urls: vec!["http://p1".to_owned()],
@@ -39,52 +39,58 @@ impl Runner {
             members: BTreeMap::from([(1, first)]),
             ..Image::default()
         };
-        Runner {
+        TranscriptRunner {
             state: State::restore(image.clone()),
-            store: FoldedStore::holding(image),
+            store: MemoryStore::from_image(image),
             tokens: BTreeMap::new(),
         }
     }
 
-    fn run(&mut self, row: &Row) -> String {
+    fn run(&mut self, row: &TranscriptRow) -> String {
         let caller = self.caller(&row.caller);
-        match language::request(&row.command) {
-            Request::Apply(op) => self.apply(caller, op),
-            Request::Login(login) => self.login(caller, login),
-            Request::Refresh(names) => {
+        match parse::request(&row.command) {
+            TranscriptCommand::Apply(op) => self.apply(caller, op),
+            TranscriptCommand::Login(login) => self.login(caller, login),
+            TranscriptCommand::Refresh(names) => {
                 let keys = names.iter().map(|name| self.tokens[name].0).collect();
                 self.apply(caller, Op::TokenRefresh(keys))
             }
-            Request::Expire(names) => {
+            TranscriptCommand::Expire(names) => {
                 let due = names
                     .iter()
                     .map(|(name, seen)| (self.tokens[name].0, *seen));
                 let due = due.collect();
                 self.apply(caller, Op::TokenExpire(due))
             }
-            Request::Tokens => self.live_tokens(),
-            Request::Get { range, detailed } => {
+            TranscriptCommand::Tokens => self.live_tokens(),
+            TranscriptCommand::Get { range, detailed } => {
                 match self.state.range(&caller, &range, &self.store) {
                     Ok(found) => show::found(&found, detailed),
                     Err(error) => error.to_string(),
                 }
             }
-            Request::ReadTxn(txn) => match self.state.read_txn(&caller, &txn, &self.store) {
-                Ok(response) => show::txn(&response),
-                Err(error) => error.to_string(),
-            },
-            Request::Lease(id, keys) => show::lease(self.state.lease(&caller, id, keys)),
-            Request::Members => show::members(&self.state),
-            Request::Alarms => show::alarms(&self.state),
-            Request::Leases => show::names(self.state.lease_ids(&caller)),
-            Request::UserGet(user) => show::names(self.state.user_get(&caller, &user)),
-            Request::UserList => show::names(self.state.user_list(&caller)),
-            Request::RoleGet(role) => show::permissions(self.state.role_get(&caller, &role)),
-            Request::RoleList => show::names(self.state.role_list(&caller)),
-            Request::LoginRecord(user) => show::login_record(self.state.login_record(&user)),
-            Request::CheckAdmin => show::check(self.state.check_admin(&caller)),
-            Request::CheckIdentity => show::check(self.state.check_identity(&caller)),
-            Request::Show => show::meta(&self.state),
+            TranscriptCommand::ReadTxn(txn) => {
+                match self.state.read_txn(&caller, &txn, &self.store) {
+                    Ok(response) => show::txn(&response),
+                    Err(error) => error.to_string(),
+                }
+            }
+            TranscriptCommand::Lease(id, keys) => show::lease(self.state.lease(&caller, id, keys)),
+            TranscriptCommand::Members => show::members(&self.state),
+            TranscriptCommand::Alarms => show::alarms(&self.state),
+            TranscriptCommand::Leases => show::names(self.state.lease_ids(&caller)),
+            TranscriptCommand::UserGet(user) => show::names(self.state.user_get(&caller, &user)),
+            TranscriptCommand::UserList => show::names(self.state.user_list(&caller)),
+            TranscriptCommand::RoleGet(role) => {
+                show::permissions(self.state.role_get(&caller, &role))
+            }
+            TranscriptCommand::RoleList => show::names(self.state.role_list(&caller)),
+            TranscriptCommand::LoginRecord(user) => {
+                show::login_record(self.state.login_record(&user))
+            }
+            TranscriptCommand::CheckAdmin => show::check(self.state.check_admin(&caller)),
+            TranscriptCommand::CheckIdentity => show::check(self.state.check_identity(&caller)),
+            TranscriptCommand::Show => show::meta(&self.state),
         }
     }
 
@@ -125,7 +131,7 @@ impl Runner {
         let applied = self.commit(caller, op);
         let events = show::events(&applied.events);
         match &applied.result {
-            Err(refusal) => refusal.to_string(),
+            Err(error) => error.to_string(),
             Ok(response) => show::response(response, &self.state, &events),
         }
     }
@@ -146,8 +152,8 @@ impl Runner {
         live.join(" ")
     }
 
-    fn login(&mut self, caller: Caller, login: Login) -> String {
-        let Login {
+    fn login(&mut self, caller: Caller, login: LoginCommand) -> String {
+        let LoginCommand {
             name,
             epoch,
             kind,
@@ -188,12 +194,12 @@ impl Runner {
                 "ok".to_owned()
             }
             Ok(response) => panic!("{response:?} is no answer to a login"),
-            Err(refusal) => refusal.to_string(),
+            Err(error) => error.to_string(),
         }
     }
 
     /// Applies an entry, stores its writes, and asserts the invariants that hold after every entry.
-    fn commit(&mut self, caller: Caller, op: Op) -> Applied {
+    fn commit(&mut self, caller: Caller, op: Op) -> AppliedEntry {
         let before = self.state.clone();
         let index = before.meta().applied_index + 1;
         let command = Command {
@@ -237,8 +243,8 @@ impl Runner {
 
 #[track_caller]
 fn check(transcript: &str) {
-    let mut runner = Runner::new();
-    for row in language::rows(transcript) {
+    let mut runner = TranscriptRunner::new();
+    for row in parse::rows(transcript) {
         let result = runner.run(&row);
         assert_eq!(
             result, row.result,
@@ -249,66 +255,66 @@ fn check(transcript: &str) {
 }
 
 #[test]
-fn users() {
+fn user_changes_are_validated_in_etcds_order() {
     check(include_str!("../testdata/users.txt"));
 }
 
 #[test]
-fn roles() {
+fn role_changes_are_validated_in_etcds_order() {
     check(include_str!("../testdata/roles.txt"));
 }
 
 #[test]
-fn switching() {
+fn enabling_auth_needs_root_and_disabling_it_invalidates_tokens() {
     check(include_str!("../testdata/switching.txt"));
 }
 
 #[test]
-fn credentials() {
+fn tokens_become_invalid_when_the_users_epoch_changes() {
     check(include_str!("../testdata/credentials.txt"));
 }
 
 #[test]
-fn tokens() {
+fn simple_tokens_are_refreshed_expired_and_evicted_by_log_entries() {
     check(include_str!("../testdata/tokens.txt"));
 }
 
 #[test]
-fn ranges() {
+fn grants_cover_exactly_their_key_ranges() {
     check(include_str!("../testdata/ranges.txt"));
 }
 
 #[test]
-fn data_requests() {
+fn put_delete_and_get_need_the_matching_permissions() {
     check(include_str!("../testdata/data_requests.txt"));
 }
 
 #[test]
-fn transactions() {
+fn transactions_are_checked_completely_and_applied_atomically() {
     check(include_str!("../testdata/transactions.txt"));
 }
 
 #[test]
-fn members() {
+fn membership_changes_follow_etcds_rules() {
     check(include_str!("../testdata/members.txt"));
 }
 
 #[test]
-fn alarms() {
+fn alarms_block_requests_until_they_are_cleared() {
     check(include_str!("../testdata/alarms.txt"));
 }
 
 #[test]
-fn leases() {
+fn leases_track_their_keys_and_require_permission_on_them() {
     check(include_str!("../testdata/leases.txt"));
 }
 
 #[test]
-fn compaction() {
+fn compaction_makes_older_revisions_unreadable() {
     check(include_str!("../testdata/compaction.txt"));
 }
 
 #[test]
-fn keys_and_revisions() {
+fn range_reads_honour_revision_limit_sort_and_filters() {
     check(include_str!("../testdata/keys_and_revisions.txt"));
 }

@@ -72,7 +72,7 @@ pub(super) fn txn(response: &TxnResponse) -> String {
     }
 }
 
-pub(super) fn found(found: &Found, detailed: bool) -> String {
+pub(super) fn found(found: &RangeResult, detailed: bool) -> String {
     let show = |kv: &KeyValue| match detailed {
         true => format!(
             "{} (create {} mod {} version {} lease {})",
@@ -97,7 +97,7 @@ pub(super) fn found(found: &Found, detailed: bool) -> String {
     text.join(" ")
 }
 
-fn deleted(deleted: &Deleted) -> String {
+fn deleted(deleted: &DeleteResult) -> String {
     let mut text = format!("deleted {}", deleted.deleted);
     for kv in &deleted.prev_kvs {
         text += &format!(" {}", pair(kv));
@@ -107,7 +107,7 @@ fn deleted(deleted: &Deleted) -> String {
 
 pub(super) fn lease(lease: Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError>) -> String {
     match lease {
-        Err(refusal) => refusal.to_string(),
+        Err(error) => error.to_string(),
         Ok(None) => "none".to_owned(),
         Ok(Some((lease, keys))) => {
             let LeaseRecord {
@@ -175,12 +175,12 @@ fn list<T>(items: Result<Vec<T>, ApplyError>, show: impl Fn(&T) -> String) -> St
     match items {
         Ok(items) if items.is_empty() => "none".to_owned(),
         Ok(items) => items.iter().map(show).collect::<Vec<_>>().join(" "),
-        Err(refusal) => refusal.to_string(),
+        Err(error) => error.to_string(),
     }
 }
 
 pub(super) fn check(checked: Result<(), ApplyError>) -> String {
-    checked.map_or_else(|refusal| refusal.to_string(), |()| "ok".to_owned())
+    checked.map_or_else(|error| error.to_string(), |()| "ok".to_owned())
 }
 
 /// Formats a login record, including the hash. The hashes in transcripts are not secret.

@@ -2,16 +2,16 @@
 
 use super::error::BackupError;
 use super::etcd::EtcdFile;
-use super::parts::{self, PartsFile};
+use super::legacy::{self, LegacyBackupFile};
 use super::status::BackupStatus;
-use crate::storage::snapshot::Row;
+use crate::storage::snapshot::RawRow;
 use std::io::{Read, Seek, SeekFrom};
 
 /// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
-pub struct BackupFile<F>(Kind<F>);
+pub struct BackupFile<F>(BackupFormat<F>);
 
-enum Kind<F> {
-    Parts(PartsFile<F>),
+enum BackupFormat<F> {
+    Legacy(LegacyBackupFile<F>),
     Etcd(Box<EtcdFile<F>>),
 }
 
@@ -23,10 +23,10 @@ impl<F: Read + Seek> BackupFile<F> {
     pub fn open(mut file: F) -> Result<BackupFile<F>, BackupError> {
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
-        let kind = if parts::begins(&mut file)? {
-            Kind::Parts(PartsFile::open(file, length)?)
+        let kind = if legacy::has_magic(&mut file)? {
+            BackupFormat::Legacy(LegacyBackupFile::open(file, length)?)
         } else {
-            Kind::Etcd(Box::new(EtcdFile::open(file, length)?))
+            BackupFormat::Etcd(Box::new(EtcdFile::open(file, length)?))
         };
         Ok(BackupFile(kind))
     }
@@ -38,8 +38,8 @@ impl<F: Read + Seek> BackupFile<F> {
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn remarks(&mut self) -> Result<Vec<String>, BackupError> {
         match &mut self.0 {
-            Kind::Parts(_) => Ok(Vec::new()),
-            Kind::Etcd(file) => file.remarks(),
+            BackupFormat::Legacy(_) => Ok(Vec::new()),
+            BackupFormat::Etcd(file) => file.remarks(),
         }
     }
 
@@ -48,10 +48,10 @@ impl<F: Read + Seek> BackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`BackupFile::open`], because a matching checksum does not prove that the contents
     /// are valid.
-    pub(in crate::storage) fn rows(&mut self) -> Result<Option<Vec<Row>>, BackupError> {
+    pub(in crate::storage) fn rows(&mut self) -> Result<Option<Vec<RawRow>>, BackupError> {
         match &mut self.0 {
-            Kind::Parts(file) => file.rows(),
-            Kind::Etcd(file) => file.rows(),
+            BackupFormat::Legacy(file) => file.rows(),
+            BackupFormat::Etcd(file) => file.rows(),
         }
     }
 
@@ -61,8 +61,8 @@ impl<F: Read + Seek> BackupFile<F> {
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn status(self) -> Result<BackupStatus, BackupError> {
         match self.0 {
-            Kind::Parts(file) => file.status(),
-            Kind::Etcd(file) => file.status(),
+            BackupFormat::Legacy(file) => file.status(),
+            BackupFormat::Etcd(file) => file.status(),
         }
     }
 }

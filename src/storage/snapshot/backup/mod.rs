@@ -5,7 +5,7 @@ mod checksum;
 mod error;
 mod etcd;
 mod file;
-mod parts;
+mod legacy;
 mod status;
 
 pub use error::BackupError;

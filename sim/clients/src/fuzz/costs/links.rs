@@ -1,12 +1,12 @@
 //! Generates plans with high latency or low bandwidth between members.
 
 use super::steps::{add_client, add_fault, add_small_calls, get, labelled, put, repeated, up_to};
-use crate::chance::Rng;
-use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Span, Step};
+use crate::plan::{Direction, FaultKind, MemberRole, MemberSelector, Plan, Span, Step};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Generates a plan with round trips of up to 600 ms. Some seeds add slow disks, TLS or corruption checks.
-pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
+pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     let high = rng.one_of(&[50, 100, 180, 250, 300, 300]);
     let low = high * rng.between(5, 10) / 10;
     plan.network.latency_ms = Span { low, high };
@@ -25,7 +25,7 @@ pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
         let learner = rng.chance(0.5);
         let mut add = labelled(Op::MemberAdd { new: 4, learner }, "added");
         add.when.after_ms = Some(up_to(election_ms, 2));
-        add_client(plan, "admin", Members::One(1), vec![add]);
+        add_client(plan, "admin", MemberSelector::One(1), vec![add]);
         add_fault(plan, FaultKind::Join { member: 4 }, Some("added"), 0, 0);
     } else if rng.chance(0.3) {
         plan.cluster.compare_at_start = rng.chance(0.5);
@@ -34,7 +34,7 @@ pub(super) fn long(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// Generates a plan whose large writes saturate slow links for several seconds at a time.
-pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
+pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     let kbit = rng.between(128, 256);
     plan.network.bandwidth_kbit = Some(kbit);
     plan.cluster.election_ms = rng.one_of(&[1_000, 1_000, 1_000, 5_000]);
@@ -45,7 +45,7 @@ pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
         let name = format!("large-{writer}");
         let step = repeated(put(&name, "v".repeat(bytes)), rng.between(1, 2), 300);
         let steps = vec![Step::plain(get(&name)), step];
-        add_client(plan, &name, Members::One(rng.between(1, 3)), steps);
+        add_client(plan, &name, MemberSelector::One(rng.between(1, 3)), steps);
     }
     add_small_calls(plan, 3, 1_000);
     if rng.chance(0.4) {
@@ -55,7 +55,7 @@ pub(super) fn narrow(plan: &mut Plan, rng: &mut Rng) {
 
 /// Makes a member unavailable for a while. In some plans it then needs a snapshot to catch up.
 fn add_outage(plan: &mut Plan, rng: &mut Rng) {
-    let member = Members::Named(rng.one_of(&[MemberName::Leader, MemberName::Follower]));
+    let member = MemberSelector::Named(rng.one_of(&[MemberRole::Leader, MemberRole::Follower]));
     let kind = if rng.chance(0.5) {
         FaultKind::Kill { member }
     } else {

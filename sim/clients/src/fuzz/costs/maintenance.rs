@@ -4,8 +4,8 @@
 use super::steps::{
     add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated, up_to,
 };
-use crate::chance::Rng;
-use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Step, Window};
+use crate::plan::{DelayWindow, Direction, FaultKind, MemberRole, MemberSelector, Plan, Step};
+use crate::rng::Rng;
 use gatehouse::window;
 use gatehouse_judge::record::Op;
 
@@ -17,7 +17,7 @@ const KEYS: u64 = 6;
 const TIMING_MS: (u64, u64) = (500, 50);
 
 /// Generates a compaction of more rows than a member can process within an election timeout, while other calls run.
-pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
+pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
     let rounds = rng.between(70, 90);
@@ -27,11 +27,11 @@ pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
     let mut steps = vec![overwrite(rounds), Step::plain(compact)];
     if rng.chance(0.3) {
         let mut defragment = Step::plain(Op::Defragment {});
-        defragment.when.member = Some(Members::Named(MemberName::Follower));
+        defragment.when.member = Some(MemberSelector::Named(MemberRole::Follower));
         steps.push(defragment);
     }
     steps.push(repeated(put("later", "1".to_owned()), 6, 600));
-    add_client(plan, "bulk", Members::Rotate(vec![1, 2, 3]), steps);
+    add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
     add_small_calls(plan, 4, 800);
 }
 
@@ -54,10 +54,10 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
         labelled(compact, "compacted"),
         after(get("k1"), 800),
     ];
-    add_client(plan, "bulk", Members::One(1), steps);
+    add_client(plan, "bulk", MemberSelector::One(1), steps);
     // Each version is examined in the index and then removed from the store.
     let at_ms = rng.between(0, 5 * rounds * KEYS / 2);
-    let member = Members::One(1);
+    let member = MemberSelector::One(1);
     add_fault(
         plan,
         FaultKind::Kill { member },
@@ -77,8 +77,8 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
         Step::plain(Op::Defragment {}),
         after(get("last"), 500),
     ];
-    add_client(plan, "bulk", Members::One(1), steps);
-    let (member, at_ms) = (Members::One(1), rng.between(0, 80));
+    add_client(plan, "bulk", MemberSelector::One(1), steps);
+    let (member, at_ms) = (MemberSelector::One(1), rng.between(0, 80));
     add_fault(
         plan,
         FaultKind::Kill { member },
@@ -103,7 +103,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     }));
     let move_leader = |to, pause_ms| {
         let mut step = after(Op::MoveLeader { to }, pause_ms);
-        step.when.member = Some(Members::Named(MemberName::Leader));
+        step.when.member = Some(MemberSelector::Named(MemberRole::Leader));
         step
     };
     let steps = vec![
@@ -114,8 +114,8 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         move_leader(2, rng.between(0, 200)),
         after(get("first"), 500),
     ];
-    add_client(plan, "bulk", Members::Rotate(vec![1, 2]), steps);
-    let (member, direction) = (Members::One(3), Direction::Both);
+    add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2]), steps);
+    let (member, direction) = (MemberSelector::One(3), Direction::Both);
     add_fault(
         plan,
         FaultKind::CutOff { member, direction },
@@ -123,8 +123,8 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         0,
         1_700,
     );
-    plan.windows.push(Window {
-        name: window::Window::SnapshotPartToNext.name().to_owned(),
+    plan.windows.push(DelayWindow {
+        name: window::DelayWindow::SnapshotPartToNext.name().to_owned(),
         member: None,
         ms: up_to(200, 2),
         chance: 1.0,

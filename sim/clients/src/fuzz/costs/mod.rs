@@ -8,20 +8,20 @@ mod steps;
 
 use super::cast::{login_as, password};
 use super::profile::Profile;
-use crate::chance::Rng;
-use crate::plan::{Liveness, Plan, Step};
+use crate::plan::{LivenessCheck, Plan, Step};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use steps::up_to;
 
 /// Fraction of the plans that focus on costs.
-const TOPIC_SHARE: f64 = 0.06;
+const COST_PLAN_SHARE: f64 = 0.06;
 
 /// Fraction of the remaining plans that get moderate costs.
 const MODERATE_SHARE: f64 = 0.1;
 
 /// Decides whether a seed's plan focuses on costs. Such plans use neither JWTs nor the v2 API.
-pub(super) fn is_topic(profile: Profile, rng: &mut Rng) -> bool {
-    rng.chance(TOPIC_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
+pub(super) fn is_cost_plan(profile: Profile, rng: &mut Rng) -> bool {
+    rng.chance(COST_PLAN_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
 }
 
 /// For some seeds, adds bandwidth, sync and CPU costs that are low enough for the shortest election timeout.
@@ -34,11 +34,11 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// Fills an empty plan with a workload that focuses on costs. `liveness` is used only if the plan enables auth.
-pub(super) fn plan(mut plan: Plan, liveness: Liveness, rng: &mut Rng) -> Plan {
+pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
-        1..=3 => links::long(&mut plan, rng),
-        4 | 5 => links::narrow(&mut plan, rng),
-        6 | 7 => maintenance::under_load(&mut plan, rng),
+        1..=3 => links::high_latency(&mut plan, rng),
+        4 | 5 => links::low_bandwidth(&mut plan, rng),
+        6 | 7 => maintenance::compaction_under_load(&mut plan, rng),
         8 => maintenance::crash_in_compaction(&mut plan, rng),
         9 => maintenance::crash_in_defragmentation(&mut plan, rng),
         _ => maintenance::replaced_snapshot(&mut plan, rng),

@@ -1,6 +1,6 @@
 //! Helpers that build the steps, clients and faults of plans that focus on costs.
 
-use crate::plan::{Client, Fault, FaultKind, FaultTime, Members, Plan, Span, Step};
+use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberSelector, Plan, Span, Step};
 use gatehouse_judge::record::Op;
 
 pub(super) fn put(key: &str, value: String) -> Op {
@@ -47,7 +47,7 @@ pub(super) fn after(op: Op, ms: u64) -> Step {
     step
 }
 
-pub(super) fn add_client(plan: &mut Plan, name: &str, member: Members, steps: Vec<Step>) {
+pub(super) fn add_client(plan: &mut Plan, name: &str, member: MemberSelector, steps: Vec<Step>) {
     plan.clients.push(Client {
         name: name.to_owned(),
         certificate: None,
@@ -62,7 +62,7 @@ pub(super) fn add_client(plan: &mut Plan, name: &str, member: Members, steps: Ve
 pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
     let ops = (0..rounds).flat_map(|round| [put("small", round.to_string()), get("small")]);
     let steps = ops.map(|op| repeated(op, 1, pause_ms)).collect();
-    let members = Members::Rotate((1..=plan.cluster.members).collect());
+    let members = MemberSelector::Rotate((1..=plan.cluster.members).collect());
     add_client(plan, "small", members, steps);
 }
 

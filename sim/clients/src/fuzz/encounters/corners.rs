@@ -7,23 +7,23 @@
 //! - reads a range whose end is not after its start;
 //! - reads its own user record, which every user may do.
 
-use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
-use crate::plan::{Client, MemberName, Members, Span, Step, When};
+use crate::plan::{Client, MemberRole, MemberSelector, Span, Step, StepOptions};
+use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
 /// Fraction of the seeds that have this client.
-const SEEDS: f64 = 0.3;
+const SEED_SHARE: f64 = 0.3;
 
 /// A range end that sorts after all keys of a plan.
-const LAST: &str = "z";
+const KEYS_END: &str = "z";
 
 /// Duration of a watch, in milliseconds. It can be short, because the expected events exist when the watch starts.
 const WATCH_MS: u64 = 40;
 
 /// For some seeds, adds the client. It is appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(setup: &[Step], clients: &mut Vec<Client>, rng: &mut Rng) {
-    if !rng.chance(SEEDS) {
+    if !rng.chance(SEED_SHARE) {
         return;
     }
     let writes = setup
@@ -34,24 +34,24 @@ pub(in crate::fuzz) fn add(setup: &[Step], clients: &mut Vec<Client>, rng: &mut 
     let (user, pause, ops) = match rng.between(1, 5) {
         1 => ("root", 0, watches(newest)),
         2 => ("root", 300, around_a_compaction(newest, rng)),
-        3 => ("root", 300, comparisons(rng)),
-        4 => ("dave", 300, backwards()),
-        _ => ("alice", 600, of_oneself("alice")),
+        3 => ("root", 300, missing_key_comparisons(rng)),
+        4 => ("dave", 300, inverted_ranges()),
+        _ => ("alice", 600, own_user_reads("alice")),
     };
     let mut steps = vec![Step::plain(login_as(user))];
     steps.extend(ops.into_iter().map(|op| Step {
         op,
-        when: When {
+        when: StepOptions {
             after_ms: (pause > 0).then_some(Span {
                 low: 0,
                 high: pause,
             }),
-            ..When::default()
+            ..StepOptions::default()
         },
     }));
     clients.push(Client {
         name: "surveyor".to_owned(),
-        member: Members::Named(MemberName::Any),
+        member: MemberSelector::Named(MemberRole::Any),
         retry: false,
         copies: None,
         certificate: None,
@@ -63,7 +63,7 @@ pub(in crate::fuzz) fn add(setup: &[Step], clients: &mut Vec<Client>, rng: &mut 
 fn watches(newest: i64) -> Vec<Op> {
     let watch = |start_revision| Op::Watch {
         key: "a".into(),
-        range_end: LAST.into(),
+        range_end: KEYS_END.into(),
         start_revision,
         for_ms: WATCH_MS,
     };
@@ -78,37 +78,37 @@ fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
     for _ in 0..4 {
         revision += i64::try_from(rng.between(1, 4)).expect("small");
         ops.push(Op::Compact { revision });
-        ops.extend((-1..=1).map(|beside| get("a", LAST, revision + beside)));
+        ops.extend((-1..=1).map(|beside| get("a", KEYS_END, revision + beside)));
     }
     ops
 }
 
-fn comparisons(rng: &mut Rng) -> Vec<Op> {
-    let one = |nothing: Operand| Op::Txn {
+fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
+    let txn = |empty_operand: Operand| Op::Txn {
         compare: vec![Compare {
             key: "nobody".into(),
-            equals: nothing,
+            equals: empty_operand,
         }],
         success: vec![get("a", "", 0)],
         failure: vec![get("b", "", 0)],
     };
-    let nothing = [
+    let empty_operand = [
         Operand::Value("".into()),
         Operand::Version(0),
         Operand::ModRevision(0),
     ];
     (0..rng.between(3, 6))
-        .map(|_| one(rng.pick(&nothing).expect("not empty").clone()))
+        .map(|_| txn(rng.pick(&empty_operand).expect("not empty").clone()))
         .collect()
 }
 
 /// Returns reads of empty and inverted ranges. The caller is not permitted to read all keys between the two bounds.
-fn backwards() -> Vec<Op> {
+fn inverted_ranges() -> Vec<Op> {
     let ranges = [("c", "a"), ("a", "a"), ("d", "b"), ("b", "a")];
     ranges.map(|(key, end)| get(key, end, 0)).into()
 }
 
-fn of_oneself(user: &str) -> Vec<Op> {
+fn own_user_reads(user: &str) -> Vec<Op> {
     vec![Op::UserGet { user: user.into() }; 5]
 }
 

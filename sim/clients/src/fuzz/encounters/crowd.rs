@@ -2,14 +2,14 @@
 //! the member keeps for one caller must not be used for another, and a caller without permission must be denied every
 //! time.
 
-use crate::chance::Rng;
-use crate::fuzz::cast::{KEYS, ORDINARY, login_as};
-use crate::fuzz::data_calls::{local_get, plain_put};
-use crate::plan::{Client, Cluster, Members, Span, Step, When, Window};
+use crate::fuzz::cast::{KEYS, ORDINARY_USERS, login_as};
+use crate::fuzz::data_calls::{plain_put, serializable_get};
+use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span, Step, StepOptions};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Fraction of the seeds that have a burst.
-const SEEDS: f64 = 0.15;
+const SEED_SHARE: f64 = 0.15;
 
 /// Longest pause between a client's calls, in milliseconds. It is a few times the duration of a call.
 const PAUSE_MS_MAX: u64 = 20;
@@ -17,11 +17,11 @@ const PAUSE_MS_MAX: u64 = 20;
 /// For some seeds, adds the clients of a burst. They are appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add(
     clients: &mut Vec<Client>,
-    windows: &mut Vec<Window>,
+    windows: &mut Vec<DelayWindow>,
     cluster: &Cluster,
     rng: &mut Rng,
 ) {
-    if !rng.chance(SEEDS) {
+    if !rng.chance(SEED_SHARE) {
         return;
     }
     let member = rng.between(1, cluster.members);
@@ -31,12 +31,12 @@ pub(in crate::fuzz) fn add(
         let op = if writes {
             put(number, rng)
         } else {
-            local_get(rng.pick(&KEYS).expect("not empty"))
+            serializable_get(rng.pick(&KEYS).expect("not empty"))
         };
-        clients.push(one(number, member, start_ms, op, rng));
+        clients.push(burst_client(number, member, start_ms, op, rng));
     }
     if !windows.iter().any(|window| window.name == WINDOW) {
-        windows.push(Window {
+        windows.push(DelayWindow {
             name: WINDOW.to_owned(),
             member: Some(member),
             ms: Span { low: 1, high: 10 },
@@ -48,7 +48,7 @@ pub(in crate::fuzz) fn add(
 /// The delay window between the permission check of a read and the read of its keys.
 const WINDOW: &str = "check-to-read";
 
-fn one(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client {
+fn burst_client(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client {
     let mut steps = Vec::new();
     let anonymous = rng.chance(0.2);
     let mut first = Span {
@@ -56,7 +56,7 @@ fn one(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client
         high: start_ms + PAUSE_MS_MAX,
     };
     if !anonymous {
-        let user = *rng.pick(&ORDINARY).expect("not empty");
+        let user = *rng.pick(&ORDINARY_USERS).expect("not empty");
         let login = login_as(user);
         steps.push(step(login, first, false));
         first = Span::default();
@@ -71,7 +71,7 @@ fn one(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client
     steps.push(again);
     Client {
         name: format!("crowd-{number}"),
-        member: Members::One(member),
+        member: MemberSelector::One(member),
         retry: false,
         copies: None,
         certificate: None,
@@ -82,10 +82,10 @@ fn one(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client
 fn step(op: Op, pause: Span, anonymous: bool) -> Step {
     Step {
         op,
-        when: When {
+        when: StepOptions {
             after_ms: Some(pause),
             anonymous,
-            ..When::default()
+            ..StepOptions::default()
         },
     }
 }

@@ -1,41 +1,41 @@
 //! Adds clients that compete for one lock or one election. Some wait, some time out, and some let their leases expire.
 
-use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
-use crate::plan::{Client, MemberName, Members, Span, Step, When};
+use crate::plan::{Client, MemberRole, MemberSelector, Span, Step, StepOptions};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
 /// Fraction of the seeds that have these clients.
-const SEEDS: f64 = 0.15;
+const SEED_SHARE: f64 = 0.15;
 
 /// Base of the clients' lease IDs. It is above the IDs that other clients use.
-const LEASES: i64 = 100;
+const LEASE_ID_BASE: i64 = 100;
 
 /// Choices for the timeout of a Lock or Campaign, in milliseconds. Some calls acquire the lock in time and some do not.
-const PATIENCE_MS: [u64; 3] = [200, 1_000, 8_000];
+const ACQUIRE_TIMEOUTS_MS: [u64; 3] = [200, 1_000, 8_000];
 
 /// Longest pause before a step, in milliseconds.
 const PAUSE_MS: u64 = 400;
 
 /// Fraction of these plans that use an election (Campaign and Proclaim) instead of a lock.
-const ELECTIONS: f64 = 0.4;
+const ELECTION_SHARE: f64 = 0.4;
 
 /// Probability that a client unlocks or resigns. Otherwise the lock is released when its lease expires.
-const UNLOCKED: f64 = 0.6;
+const RELEASE_SHARE: f64 = 0.6;
 
 /// For some seeds, adds the competing clients.
 pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
-    if !rng.chance(SEEDS) {
+    if !rng.chance(SEED_SHARE) {
         return;
     }
-    let is_election = rng.chance(ELECTIONS);
+    let is_election = rng.chance(ELECTION_SHARE);
     for number in 1..=rng.between(3, 6) {
-        let lease = LEASES + i64::try_from(number).expect("small");
+        let lease = LEASE_ID_BASE + i64::try_from(number).expect("small");
         clients.push(Client {
             name: format!("locker-{number}"),
             certificate: None,
-            member: Members::Named(MemberName::Any),
+            member: MemberSelector::Named(MemberRole::Any),
             retry: false,
             copies: None,
             steps: steps_of(lease, is_election, rng),
@@ -50,25 +50,25 @@ fn steps_of(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<Step> {
         Step::plain(Op::LeaseGrant { lease, ttl }),
     ];
     for _ in 0..rng.between(1, 2) {
-        let patience = *rng.pick(&PATIENCE_MS).expect("not empty");
+        let timeout_ms = *rng.pick(&ACQUIRE_TIMEOUTS_MS).expect("not empty");
         let name = Text::from("lock");
-        let is_left = rng.chance(UNLOCKED);
+        let releases = rng.chance(RELEASE_SHARE);
         if is_election {
-            let says = |what: &str| Text::from(format!("{lease} {what}").as_str());
+            let value_for = |text: &str| Text::from(format!("{lease} {text}").as_str());
             let campaign = Op::Campaign {
                 name: name.clone(),
                 lease,
-                value: says("wants to lead"),
+                value: value_for("wants to lead"),
             };
             let proclaim = Op::Proclaim {
                 name: name.clone(),
                 lease,
-                value: says("leads"),
+                value: value_for("leads"),
                 elected: 0,
             };
-            steps.push(step(campaign, Some(patience)));
+            steps.push(step(campaign, Some(timeout_ms)));
             steps.push(step(proclaim, None));
-            if is_left {
+            if releases {
                 let elected = 0;
                 steps.push(step(
                     Op::Resign {
@@ -84,8 +84,8 @@ fn steps_of(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<Step> {
                 name: name.clone(),
                 lease,
             };
-            steps.push(step(lock, Some(patience)));
-            if is_left {
+            steps.push(step(lock, Some(timeout_ms)));
+            if releases {
                 steps.push(step(Op::Unlock { name, lease }, None));
             }
         }
@@ -98,10 +98,10 @@ fn step(op: Op, timeout_ms: Option<u64>) -> Step {
         low: 0,
         high: PAUSE_MS,
     };
-    let when = When {
+    let when = StepOptions {
         after_ms: Some(pause),
         timeout_ms,
-        ..When::default()
+        ..StepOptions::default()
     };
     Step { op, when }
 }

@@ -16,7 +16,7 @@ use crate::plan::Step;
 use gatehouse_judge::record::Op;
 
 /// Inserts a set-up step before auth is enabled, while the anonymous set-up client still has all permissions.
-pub(super) fn before_auth_is_on(setup: &mut Vec<Step>, op: Op) {
+pub(super) fn insert_before_auth_enable(setup: &mut Vec<Step>, op: Op) {
     let is_last = |step: &Step| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());
     setup.insert(at, Step::plain(op));

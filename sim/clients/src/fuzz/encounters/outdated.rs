@@ -1,11 +1,14 @@
 //! Adds races over the v2 API: a user loses a permission, then uses it on a member or at a time at which the change may
 //! not be visible yet. Random calls rarely produce this overlap.
 
-use crate::chance::Rng;
-use crate::fuzz::v2::{GUARDED, SWITCHING, id, password, plain, put, step};
-use crate::plan::{
-    Client, Direction, Fault, FaultKind, FaultTime, MemberName, Members, Span, Step, Window,
+use crate::fuzz::v2::{
+    ENABLE_AUTH_LABEL, GUEST_DELETED_LABEL, anonymous_step, password_id, put, set_password, step_as,
 };
+use crate::plan::{
+    Client, DelayWindow, Direction, Fault, FaultKind, FaultTime, MemberRole, MemberSelector, Span,
+    Step,
+};
+use crate::rng::Rng;
 use gatehouse_judge::record::V2Ask;
 use gatehouse_judge::text::Text;
 
@@ -14,79 +17,84 @@ const KEY: &str = "/a";
 
 /// The kind of race between a v2 request and a change of permissions.
 #[derive(Clone, Copy)]
-enum Kind {
+enum V2Race {
     /// The user sends the request to a partitioned member after the permission was revoked.
-    Lagging,
+    LaggingMember,
     /// While the user's password is being compared, the user loses a role, and that role then gains the permission.
-    Torn,
+    TornPermissionRead,
     /// One permission is revoked from a role while another is concurrently granted to it.
-    Lost,
+    LostRevocation,
     /// The permission is revoked while the user has a watch open.
-    Watched,
+    OpenWatch,
 }
 
 /// The parts of a v2 plan to which a race is added.
-pub(in crate::fuzz) struct Story<'p> {
+pub(in crate::fuzz) struct V2RaceBuilder<'p> {
     pub(in crate::fuzz) setup: &'p mut Vec<Step>,
     pub(in crate::fuzz) clients: &'p mut Vec<Client>,
     pub(in crate::fuzz) faults: &'p mut Vec<Fault>,
-    pub(in crate::fuzz) windows: &'p mut Vec<Window>,
+    pub(in crate::fuzz) windows: &'p mut Vec<DelayWindow>,
     /// Number of members in the cluster.
     pub(in crate::fuzz) members: u64,
     /// Whether auth is enabled from the start.
-    pub(in crate::fuzz) is_on: bool,
+    pub(in crate::fuzz) auth_enabled: bool,
 }
 
-impl Story<'_> {
+impl V2RaceBuilder<'_> {
     /// Adds one random race, with its own users, roles and clients.
-    pub(in crate::fuzz) fn meet(mut self, values: &mut u64, rng: &mut Rng) {
+    pub(in crate::fuzz) fn add_race(mut self, value_counter: &mut u64, rng: &mut Rng) {
         let role = |role: &str, patterns: Vec<Text>| {
-            plain(V2Ask::Role {
+            anonymous_step(V2Ask::Role {
                 role: role.into(),
                 read: patterns.clone(),
                 write: patterns,
             })
         };
         let user = |name: &str, role: &str| {
-            plain(V2Ask::User {
+            anonymous_step(V2Ask::User {
                 name: name.into(),
-                password: id(name, 1),
+                password: password_id(name, 1),
                 roles: vec![role.into()],
             })
         };
-        let people = [
+        let accounts = [
             role("open", vec![KEY.into()]),
             role("shut", Vec::new()),
             user("dave", "open"),
             user("erin", "shut"),
         ];
-        self.setup.splice(0..0, people);
-        if !self.is_on {
-            return self.switched_on(values, rng);
+        self.setup.splice(0..0, accounts);
+        if !self.auth_enabled {
+            return self.auth_enabled_during_partition(value_counter, rng);
         }
-        let kinds = [Kind::Lagging, Kind::Torn, Kind::Lost, Kind::Watched];
+        let kinds = [
+            V2Race::LaggingMember,
+            V2Race::TornPermissionRead,
+            V2Race::LostRevocation,
+            V2Race::OpenWatch,
+        ];
         match *rng.pick(&kinds).expect("not empty") {
-            Kind::Lagging => self.lagging(values, rng),
-            Kind::Torn => self.torn(rng),
-            Kind::Lost => self.lost(rng),
-            Kind::Watched => self.watched(values, rng),
+            V2Race::LaggingMember => self.lagging_member(value_counter, rng),
+            V2Race::TornPermissionRead => self.torn_permission_read(rng),
+            V2Race::LostRevocation => self.lost_revocation(rng),
+            V2Race::OpenWatch => self.open_watch(value_counter, rng),
         }
     }
 
-    fn switched_on(&mut self, values: &mut u64, rng: &mut Rng) {
-        self.cut_off(SWITCHING, rng);
-        let mut ask = plain(put(KEY, values));
-        ask.when.wait_for = Some(GUARDED.to_owned());
+    fn auth_enabled_during_partition(&mut self, value_counter: &mut u64, rng: &mut Rng) {
+        self.cut_off(ENABLE_AUTH_LABEL, rng);
+        let mut attempt = anonymous_step(put(KEY, value_counter));
+        attempt.when.wait_for = Some(GUEST_DELETED_LABEL.to_owned());
         self.client(
             "guest",
-            named(MemberName::LastFollower),
-            vec![later(ask, rng)],
+            named(MemberRole::LastFollower),
+            vec![with_random_pause(attempt, rng)],
         );
     }
 
-    fn lagging(&mut self, values: &mut u64, rng: &mut Rng) {
+    fn lagging_member(&mut self, value_counter: &mut u64, rng: &mut Rng) {
         let (name, role): (Text, Text) = ("dave".into(), "open".into());
-        let taken = match rng.between(1, 5) {
+        let revocation = match rng.between(1, 5) {
             1 => V2Ask::Revoke { name, role },
             2 => V2Ask::RoleDelete { role },
             3 => V2Ask::UserDelete { name },
@@ -94,33 +102,41 @@ impl Story<'_> {
                 role,
                 pattern: KEY.into(),
             },
-            _ => password("dave", 2),
+            _ => set_password("dave", 2),
         };
-        let mut take = step("root", 1, taken);
-        take.when.label = Some("taken".to_owned());
-        self.client("taker", named(MemberName::Leader), vec![later(take, rng)]);
+        let mut revoke = step_as("root", 1, revocation);
+        revoke.when.label = Some("taken".to_owned());
+        self.client(
+            "taker",
+            named(MemberRole::Leader),
+            vec![with_random_pause(revoke, rng)],
+        );
         self.cut_off("taken", rng);
-        let wish = match rng.between(1, 3) {
-            1 => put(KEY, values),
+        let request = match rng.between(1, 3) {
+            1 => put(KEY, value_counter),
             other => get(other == 2),
         };
-        let mut ask = step("dave", 1, wish);
-        ask.when.wait_for = Some("taken".to_owned());
+        let mut attempt = step_as("dave", 1, request);
+        attempt.when.wait_for = Some("taken".to_owned());
         self.client(
             "asker",
-            named(MemberName::LastFollower),
-            vec![later(ask, rng)],
+            named(MemberRole::LastFollower),
+            vec![with_random_pause(attempt, rng)],
         );
     }
 
-    fn torn(&mut self, rng: &mut Rng) {
-        self.hold_open("password-checked-to-proposed");
-        let mut ask = step("erin", 1, get(false));
-        ask.when.label = Some("asked".to_owned());
-        self.client("asker", Members::One(1), vec![later(ask, rng)]);
+    fn torn_permission_read(&mut self, rng: &mut Rng) {
+        self.add_delay_window("password-checked-to-proposed");
+        let mut attempt = step_as("erin", 1, get(false));
+        attempt.when.label = Some("asked".to_owned());
+        self.client(
+            "asker",
+            MemberSelector::One(1),
+            vec![with_random_pause(attempt, rng)],
+        );
         let (name, role): (Text, Text) = ("erin".into(), "shut".into());
         let pattern = KEY.into();
-        let mut take = step(
+        let mut revoke = step_as(
             "root",
             1,
             V2Ask::Revoke {
@@ -128,54 +144,58 @@ impl Story<'_> {
                 role: role.clone(),
             },
         );
-        take.when.wait_for_start = Some("asked".to_owned());
-        take.when.after_ms = Some(Span { low: 5, high: 60 });
-        let give = step("root", 1, V2Ask::Allow { role, pattern });
-        self.client("taker", self.other(), vec![take, give]);
+        revoke.when.wait_for_start = Some("asked".to_owned());
+        revoke.when.after_ms = Some(Span { low: 5, high: 60 });
+        let grant = step_as("root", 1, V2Ask::Allow { role, pattern });
+        self.client("taker", self.second_member(), vec![revoke, grant]);
     }
 
-    fn lost(&mut self, rng: &mut Rng) {
-        self.hold_open("token-resolved-to-proposed");
+    fn lost_revocation(&mut self, rng: &mut Rng) {
+        self.add_delay_window("token-resolved-to-proposed");
         let role: Text = "open".into();
-        let given = V2Ask::Allow {
+        let allowance = V2Ask::Allow {
             role: role.clone(),
             pattern: "/given".into(),
         };
-        let mut give = step("root", 1, given);
-        give.when.label = Some("given".to_owned());
-        self.client("giver", Members::One(1), vec![later(give, rng)]);
+        let mut grant = step_as("root", 1, allowance);
+        grant.when.label = Some("given".to_owned());
+        self.client(
+            "giver",
+            MemberSelector::One(1),
+            vec![with_random_pause(grant, rng)],
+        );
         let pattern = KEY.into();
-        let mut take = step("root", 1, V2Ask::Forbid { role, pattern });
-        take.when.wait_for_start = Some("given".to_owned());
-        take.when.after_ms = Some(Span { low: 0, high: 200 });
-        take.when.label = Some("taken".to_owned());
-        self.client("taker", self.other(), vec![take]);
-        let mut ask = step("dave", 1, get(true));
-        ask.when.wait_for = Some("given".to_owned());
-        let mut wait = step("root", 1, get(true));
+        let mut revoke = step_as("root", 1, V2Ask::Forbid { role, pattern });
+        revoke.when.wait_for_start = Some("given".to_owned());
+        revoke.when.after_ms = Some(Span { low: 0, high: 200 });
+        revoke.when.label = Some("taken".to_owned());
+        self.client("taker", self.second_member(), vec![revoke]);
+        let mut attempt = step_as("dave", 1, get(true));
+        attempt.when.wait_for = Some("given".to_owned());
+        let mut wait = step_as("root", 1, get(true));
         wait.when.wait_for = Some("taken".to_owned());
         // Use the member that handled the revocation, which must have applied it.
-        self.client("asker", self.other(), vec![wait, ask]);
+        self.client("asker", self.second_member(), vec![wait, attempt]);
     }
 
-    fn watched(&mut self, values: &mut u64, rng: &mut Rng) {
-        let mut watch = step("dave", 1, V2Ask::Watch { key: KEY.into() });
+    fn open_watch(&mut self, value_counter: &mut u64, rng: &mut Rng) {
+        let mut watch = step_as("dave", 1, V2Ask::Watch { key: KEY.into() });
         watch.when.label = Some("watching".to_owned());
         watch.when.timeout_ms = Some(5_000);
-        self.client("watcher", Members::default(), vec![watch]);
+        self.client("watcher", MemberSelector::default(), vec![watch]);
         let (name, role) = ("dave".into(), "open".into());
-        let mut take = step("root", 1, V2Ask::Revoke { name, role });
-        take.when.wait_for_start = Some("watching".to_owned());
-        let write = step("root", 1, put(KEY, values));
-        let steps = vec![later(take, rng), write];
-        self.client("taker", Members::default(), steps);
+        let mut revoke = step_as("root", 1, V2Ask::Revoke { name, role });
+        revoke.when.wait_for_start = Some("watching".to_owned());
+        let write = step_as("root", 1, put(KEY, value_counter));
+        let steps = vec![with_random_pause(revoke, rng), write];
+        self.client("taker", MemberSelector::default(), steps);
     }
 
-    fn other(&self) -> Members {
-        Members::One(self.members.min(2))
+    fn second_member(&self) -> MemberSelector {
+        MemberSelector::One(self.members.min(2))
     }
 
-    fn client(&mut self, name: &str, member: Members, steps: Vec<Step>) {
+    fn client(&mut self, name: &str, member: MemberSelector, steps: Vec<Step>) {
         self.clients.push(Client {
             name: name.to_owned(),
             certificate: None,
@@ -193,7 +213,7 @@ impl Story<'_> {
         }
         self.faults.push(Fault {
             kind: FaultKind::CutOff {
-                member: named(MemberName::LastFollower),
+                member: named(MemberRole::LastFollower),
                 direction: Direction::default(),
             },
             when: FaultTime {
@@ -208,9 +228,9 @@ impl Story<'_> {
     }
 
     /// Adds a delay in the delay window `name` on member 1, and removes it from the other members.
-    fn hold_open(&mut self, name: &str) {
+    fn add_delay_window(&mut self, name: &str) {
         self.windows.retain(|window| window.name != name);
-        self.windows.push(Window {
+        self.windows.push(DelayWindow {
             name: name.to_owned(),
             member: Some(1),
             ms: Span {
@@ -222,15 +242,15 @@ impl Story<'_> {
     }
 }
 
-fn later(mut step: Step, rng: &mut Rng) -> Step {
+fn with_random_pause(mut step: Step, rng: &mut Rng) -> Step {
     let high = *rng.pick(&[50, 400, 1_500]).expect("not empty");
     step.when.after_ms = Some(Span { low: 0, high });
     step.when.timeout_ms = Some(7_000);
     step
 }
 
-fn named(name: MemberName) -> Members {
-    Members::Named(name)
+fn named(name: MemberRole) -> MemberSelector {
+    MemberSelector::Named(name)
 }
 
 fn get(quorum: bool) -> V2Ask {

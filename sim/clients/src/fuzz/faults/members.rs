@@ -3,16 +3,17 @@
 //! without permission also tries to remove members.
 
 use super::exactly;
-use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
 use crate::fuzz::profile::Profile;
 use crate::plan::{
-    Client, Cluster, Fault, FaultKind, FaultTime, MemberName, Members, Span, Step, When,
+    Client, Cluster, Fault, FaultKind, FaultTime, MemberRole, MemberSelector, Span, Step,
+    StepOptions,
 };
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Returns the fraction of the seeds that have a membership change.
-fn seeds(profile: Profile) -> f64 {
+fn seed_share(profile: Profile) -> f64 {
     match profile {
         Profile::Default => 0.2,
         Profile::Auth | Profile::Jwt => 0.1,
@@ -23,13 +24,13 @@ fn seeds(profile: Profile) -> f64 {
 }
 
 /// Number of attempts at each change. A change is rejected while members are unreachable or lagging.
-const TRIES: u64 = 3;
+const ATTEMPTS: u64 = 3;
 
 /// Longest pause between two steps, in milliseconds.
 const PAUSE_MS_MAX: u64 = 800;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum MembershipChange {
     Grow,
     Shrink,
     Replace,
@@ -43,29 +44,34 @@ pub(in crate::fuzz) fn add(
     (clients, faults): (&mut Vec<Client>, &mut Vec<Fault>),
     rng: &mut Rng,
 ) {
-    if !rng.chance(seeds(profile)) {
+    if !rng.chance(seed_share(profile)) {
         return;
     }
     let kinds = match cluster.members {
-        1 => &[Kind::Grow][..],
-        _ => &[Kind::Grow, Kind::Shrink, Kind::Replace, Kind::Replace],
+        1 => &[MembershipChange::Grow][..],
+        _ => &[
+            MembershipChange::Grow,
+            MembershipChange::Shrink,
+            MembershipChange::Replace,
+            MembershipChange::Replace,
+        ],
     };
     let kind = *rng.pick(kinds).expect("not empty");
     // Remove disk corruption, because together with a removed member it could destroy the quorum permanently.
     faults.retain(|fault| !matches!(fault.kind, FaultKind::DiskRot { .. }));
     let mut steps = vec![login("root")];
     let old = rng.between(1, cluster.members);
-    if kind == Kind::Replace {
-        faults.push(death(old, rng));
+    if kind == MembershipChange::Replace {
+        faults.push(permanent_failure(old, rng));
     }
-    if kind != Kind::Grow {
-        steps.extend(tries(&Op::MemberRemove { old }, rng));
+    if kind != MembershipChange::Grow {
+        steps.extend(repeated_attempts(&Op::MemberRemove { old }, rng));
     }
-    if kind != Kind::Shrink {
+    if kind != MembershipChange::Shrink {
         cluster.spares = 1;
         let new = cluster.members + 1;
         let learner = rng.chance(0.5);
-        let mut added = tries(&Op::MemberAdd { new, learner }, rng);
+        let mut added = repeated_attempts(&Op::MemberAdd { new, learner }, rng);
         let label = Some("newcomer".to_owned());
         added[0].when.label.clone_from(&label);
         steps.extend(added);
@@ -78,19 +84,19 @@ pub(in crate::fuzz) fn add(
             },
         });
         if learner {
-            steps.extend(tries(&Op::MemberPromote { new }, rng));
+            steps.extend(repeated_attempts(&Op::MemberPromote { new }, rng));
         }
     }
     clients.push(client("steward", steps));
     // Skip this client if a member is dead. Its removals would succeed while auth is disabled, and destroy the quorum.
-    if kind != Kind::Replace && rng.chance(0.5) {
-        clients.push(intruder(cluster, rng));
+    if kind != MembershipChange::Replace && rng.chance(0.5) {
+        clients.push(unauthorised_client(cluster, rng));
     }
 }
 
 /// Returns a fault that stops `member` permanently: a power loss, sometimes with disk corruption.
-fn death(member: u64, rng: &mut Rng) -> Fault {
-    let member = Members::One(member);
+fn permanent_failure(member: u64, rng: &mut Rng) -> Fault {
+    let member = MemberSelector::One(member);
     let kind = if rng.chance(0.3) {
         FaultKind::DiskRot {
             member,
@@ -110,7 +116,7 @@ fn death(member: u64, rng: &mut Rng) -> Fault {
 }
 
 /// Returns a client that tries to remove members as alice, who is not an admin.
-fn intruder(cluster: &Cluster, rng: &mut Rng) -> Client {
+fn unauthorised_client(cluster: &Cluster, rng: &mut Rng) -> Client {
     let mut steps = vec![login("alice")];
     for _ in 0..rng.between(1, 4) {
         let old = rng.between(1, cluster.members);
@@ -120,17 +126,17 @@ fn intruder(cluster: &Cluster, rng: &mut Rng) -> Client {
 }
 
 /// Returns several attempts at `op`. Attempts after the first success are rejected, which is harmless.
-fn tries(op: &Op, rng: &mut Rng) -> Vec<Step> {
-    (0..TRIES).map(|_| after(op.clone(), rng)).collect()
+fn repeated_attempts(op: &Op, rng: &mut Rng) -> Vec<Step> {
+    (0..ATTEMPTS).map(|_| after(op.clone(), rng)).collect()
 }
 
 fn after(op: Op, rng: &mut Rng) -> Step {
-    let when = When {
+    let when = StepOptions {
         after_ms: Some(Span {
             low: 0,
             high: rng.between(50, PAUSE_MS_MAX),
         }),
-        ..When::default()
+        ..StepOptions::default()
     };
     Step { op, when }
 }
@@ -143,7 +149,7 @@ fn client(name: &str, steps: Vec<Step>) -> Client {
     Client {
         name: name.to_owned(),
         certificate: None,
-        member: Members::Named(MemberName::Any),
+        member: MemberSelector::Named(MemberRole::Any),
         retry: true,
         copies: None,
         steps,

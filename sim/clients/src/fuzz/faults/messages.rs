@@ -1,14 +1,14 @@
 //! Adds message faults to some generated plans: for a while, individual messages between members are lost, delayed or
 //! duplicated.
 
-use crate::chance::Rng;
-use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFates, Span};
+use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFaultRates, Span};
+use crate::rng::Rng;
 
 /// Fraction of the seeds that have message faults.
-const SEEDS: f64 = 0.2;
+const SEED_SHARE: f64 = 0.2;
 
 /// Choices for the fraction of messages that are lost, duplicated or delayed.
-const SHARES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
+const FAULT_RATES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
 
 /// Latest start of the fault, in milliseconds.
 const AT_MS_MAX: u64 = 4_000;
@@ -17,12 +17,12 @@ const FOR_MS_MAX: u64 = 6_000;
 
 /// For some seeds, adds a message fault. It is appended, so that the other faults are not affected.
 pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
-    if cluster.members == 1 || !rng.chance(SEEDS) {
+    if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;
     }
-    let mut share = || *rng.pick(&SHARES).expect("not empty");
+    let mut share = || *rng.pick(&FAULT_RATES).expect("not empty");
     let (lost, twice, late) = (share(), share(), share());
-    let fates = MessageFates {
+    let fates = MessageFaultRates {
         lost,
         twice,
         late,

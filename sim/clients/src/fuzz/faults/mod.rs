@@ -4,16 +4,17 @@
 pub(super) mod members;
 pub(super) mod messages;
 
-use crate::chance::Rng;
-use crate::fuzz::menu::Menu;
+use crate::fuzz::menu::WeightedChoices;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::shape::drift;
 use crate::plan::{
-    Cluster, Direction, DiskOperation, Fault, FaultKind, FaultTime, MemberName, Members, Span,
+    Cluster, Direction, DiskOperation, Fault, FaultKind, FaultTime, MemberRole, MemberSelector,
+    Span,
 };
+use crate::rng::Rng;
 
 /// Latest start of a fault, in milliseconds after the clients have started.
-const LAST_MS: u64 = 7_000;
+const START_MS_MAX: u64 = 7_000;
 
 /// Choices for the longest duration of a fault, in milliseconds.
 const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
@@ -22,7 +23,7 @@ const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
 const ALL_DOWN_MS_MAX: u64 = 700;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum FaultChoice {
     Kill,
     KillAll,
     Pause,
@@ -43,72 +44,77 @@ enum Kind {
     DiskRot,
 }
 
-const CRASHES: [(u64, Kind); 3] = [(4, Kind::Kill), (1, Kind::KillAll), (4, Kind::PowerCut)];
-
-const NETWORK: [(u64, Kind); 8] = [
-    (2, Kind::Pause),
-    (4, Kind::CutOff),
-    (3, Kind::CutPeers),
-    (2, Kind::Isolate),
-    (3, Kind::Partition),
-    (2, Kind::SlowLink),
-    (1, Kind::Latency),
-    (1, Kind::Loss),
+const CRASHES: [(u64, FaultChoice); 3] = [
+    (4, FaultChoice::Kill),
+    (1, FaultChoice::KillAll),
+    (4, FaultChoice::PowerCut),
 ];
 
-const DISKS: [(u64, Kind); 5] = [
-    (3, Kind::DiskError),
-    (2, Kind::DiskFull),
-    (2, Kind::DiskStall),
-    (2, Kind::DiskSlow),
-    (2, Kind::DiskRot),
+const NETWORK: [(u64, FaultChoice); 8] = [
+    (2, FaultChoice::Pause),
+    (4, FaultChoice::CutOff),
+    (3, FaultChoice::CutPeers),
+    (2, FaultChoice::Isolate),
+    (3, FaultChoice::Partition),
+    (2, FaultChoice::SlowLink),
+    (1, FaultChoice::Latency),
+    (1, FaultChoice::Loss),
 ];
 
-const CLOCKS: [(u64, Kind); 2] = [(1, Kind::ClockDrift), (1, Kind::ClockJump)];
+const DISKS: [(u64, FaultChoice); 5] = [
+    (3, FaultChoice::DiskError),
+    (2, FaultChoice::DiskFull),
+    (2, FaultChoice::DiskStall),
+    (2, FaultChoice::DiskSlow),
+    (2, FaultChoice::DiskRot),
+];
+
+const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, FaultChoice::ClockJump)];
 
 /// Clock faults with higher weights, for the `jwt` profile, in which token expiry depends on clocks.
-const WRONG_CLOCKS: [(u64, Kind); 2] = [(6, Kind::ClockDrift), (14, Kind::ClockJump)];
+const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
+    [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
 
-fn menu(profile: Profile, rng: &mut Rng) -> Menu<Kind> {
+fn fault_choices(profile: Profile, rng: &mut Rng) -> WeightedChoices<FaultChoice> {
     let all = match profile {
         Profile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
         Profile::Auth | Profile::V2 => [&CRASHES[..1], &NETWORK, &CLOCKS].concat(),
         Profile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),
-        Profile::Jwt => [&CRASHES[..1], &NETWORK, &WRONG_CLOCKS].concat(),
+        Profile::Jwt => [&CRASHES[..1], &NETWORK, &FREQUENT_CLOCK_FAULTS].concat(),
     };
-    Menu::some_of(&all, rng)
+    WeightedChoices::random_subset(&all, rng)
 }
 
 pub(super) fn faults(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<Fault> {
-    let menu = menu(profile, rng);
-    let least = u64::from(profile == Profile::Disk);
+    let choices = fault_choices(profile, rng);
+    let min_faults = u64::from(profile == Profile::Disk);
     let mut faults = Vec::new();
     // Limit disk corruption, so that the undamaged members always form a quorum.
     let mut may_rot = (cluster.members - 1) / 2;
-    for _ in 0..rng.between(least, 5) {
-        let kind = menu.draw(rng);
-        if kind == Kind::DiskRot {
+    for _ in 0..rng.between(min_faults, 5) {
+        let kind = choices.choose(rng);
+        if kind == FaultChoice::DiskRot {
             if may_rot == 0 {
                 continue;
             }
             may_rot -= 1;
         }
-        let mut when = time(rng);
-        if kind == Kind::KillAll || cluster.members == 1 {
+        let mut when = random_timing(rng);
+        if kind == FaultChoice::KillAll || cluster.members == 1 {
             // No member serves during this fault. Keep it short, because clients give up after retrying for about a
             // second.
             when.for_ms = Some(exactly(rng.between(20, ALL_DOWN_MS_MAX)));
         }
-        if kind == Kind::KillAll {
+        if kind == FaultChoice::KillAll {
             faults.extend((1..=cluster.members).map(|member| Fault {
                 kind: FaultKind::Kill {
-                    member: Members::One(member),
+                    member: MemberSelector::One(member),
                 },
                 when: when.clone(),
             }));
             continue;
         }
-        let kind = one(kind, cluster, rng);
+        let kind = generate_fault(kind, cluster, rng);
         if !kind.lasts() {
             when.for_ms = None;
         }
@@ -117,8 +123,8 @@ pub(super) fn faults(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<
     faults
 }
 
-fn time(rng: &mut Rng) -> FaultTime {
-    let at = rng.between(0, LAST_MS);
+fn random_timing(rng: &mut Rng) -> FaultTime {
+    let at = rng.between(0, START_MS_MAX);
     let longest = *rng.pick(&LONGEST_MS).expect("not empty");
     let lasts = rng.between(20, longest);
     FaultTime {
@@ -135,11 +141,11 @@ fn exactly(number: u64) -> Span {
     }
 }
 
-fn whom(cluster: &Cluster, rng: &mut Rng) -> Members {
+fn random_target(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 4) {
-        1 => Members::Named(MemberName::Leader),
-        2 => Members::Named(MemberName::Follower),
-        _ => Members::One(rng.between(1, cluster.members)),
+        1 => MemberSelector::Named(MemberRole::Leader),
+        2 => MemberSelector::Named(MemberRole::Follower),
+        _ => MemberSelector::One(rng.between(1, cluster.members)),
     }
 }
 
@@ -160,20 +166,20 @@ fn sides(cluster: &Cluster, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
     (!b.is_empty()).then_some((a, b))
 }
 
-fn one(kind: Kind, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
-    let member = whom(cluster, rng);
+fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
+    let member = random_target(cluster, rng);
     match kind {
-        Kind::Kill | Kind::KillAll => FaultKind::Kill { member },
-        Kind::Pause => FaultKind::Pause { member },
-        Kind::CutOff => FaultKind::CutOff {
+        FaultChoice::Kill | FaultChoice::KillAll => FaultKind::Kill { member },
+        FaultChoice::Pause => FaultKind::Pause { member },
+        FaultChoice::CutOff => FaultKind::CutOff {
             member,
             direction: direction(rng),
         },
-        Kind::CutPeers => FaultKind::CutPeers {
-            member: Members::Named(MemberName::Leader),
+        FaultChoice::CutPeers => FaultKind::CutPeers {
+            member: MemberSelector::Named(MemberRole::Leader),
         },
-        Kind::Isolate => FaultKind::Isolate { member },
-        Kind::Partition => match sides(cluster, rng) {
+        FaultChoice::Isolate => FaultKind::Isolate { member },
+        FaultChoice::Partition => match sides(cluster, rng) {
             Some((a, b)) => FaultKind::Partition {
                 a,
                 b,
@@ -181,7 +187,7 @@ fn one(kind: Kind, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
             },
             None => FaultKind::Isolate { member },
         },
-        Kind::SlowLink => match sides(cluster, rng) {
+        FaultChoice::SlowLink => match sides(cluster, rng) {
             Some((a, b)) => FaultKind::SlowLink {
                 a,
                 b,
@@ -190,30 +196,30 @@ fn one(kind: Kind, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
             },
             None => FaultKind::Pause { member },
         },
-        Kind::Latency => FaultKind::Latency {
+        FaultChoice::Latency => FaultKind::Latency {
             ms: Span { low: 1, high: 150 },
         },
-        Kind::Loss => FaultKind::Loss { rate: 0.2 },
-        Kind::ClockDrift => FaultKind::ClockDrift {
+        FaultChoice::Loss => FaultKind::Loss { rate: 0.2 },
+        FaultChoice::ClockDrift => FaultKind::ClockDrift {
             member,
             ppm: drift(rng),
         },
-        Kind::ClockJump => {
+        FaultChoice::ClockJump => {
             let ms = i64::try_from(rng.between(0, 7_200_000)).expect("small") - 3_600_000;
             FaultKind::ClockJump { member, ms }
         }
-        Kind::PowerCut
-        | Kind::DiskError
-        | Kind::DiskFull
-        | Kind::DiskStall
-        | Kind::DiskSlow
-        | Kind::DiskRot => of_disk(kind, member, rng),
+        FaultChoice::PowerCut
+        | FaultChoice::DiskError
+        | FaultChoice::DiskFull
+        | FaultChoice::DiskStall
+        | FaultChoice::DiskSlow
+        | FaultChoice::DiskRot => generate_disk_fault(kind, member, rng),
     }
 }
 
-fn of_disk(kind: Kind, member: Members, rng: &mut Rng) -> FaultKind {
+fn generate_disk_fault(kind: FaultChoice, member: MemberSelector, rng: &mut Rng) -> FaultKind {
     match kind {
-        Kind::DiskError => {
+        FaultChoice::DiskError => {
             let operation = if rng.chance(0.5) {
                 DiskOperation::Write
             } else {
@@ -226,16 +232,16 @@ fn of_disk(kind: Kind, member: Members, rng: &mut Rng) -> FaultKind {
                 next: few.then(|| rng.between(1, 5)),
             }
         }
-        Kind::DiskFull => FaultKind::DiskFull {
+        FaultChoice::DiskFull => FaultKind::DiskFull {
             member,
             room: exactly(4_096 * rng.between(0, 16)),
         },
-        Kind::DiskStall => FaultKind::DiskStall { member },
-        Kind::DiskSlow => FaultKind::DiskSlow {
+        FaultChoice::DiskStall => FaultKind::DiskStall { member },
+        FaultChoice::DiskSlow => FaultKind::DiskSlow {
             member,
             ms: exactly(rng.between(5, 500)),
         },
-        Kind::DiskRot => FaultKind::DiskRot {
+        FaultChoice::DiskRot => FaultKind::DiskRot {
             member,
             bytes: rng.between(1, 20),
             running: rng.chance(0.4),

@@ -1,11 +1,11 @@
 //! Generates user and role calls that broad plans omit: calls on `root`, on unknown names and on empty ranges.
 
-use crate::chance::Rng;
-use crate::fuzz::cast::{ALICES_ROLE, ROLES, USERS, grant, login_as, password};
+use crate::fuzz::cast::{ALICES_ROLE, ROLES, USERS, login_as, password, random_grant};
+use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
 /// Generates a read-only auth call.
-pub(super) fn question(rng: &mut Rng) -> Op {
+pub(super) fn auth_query(rng: &mut Rng) -> Op {
     match rng.between(1, 7) {
         1 => Op::AuthStatus {},
         2 => Op::UserList {},
@@ -20,8 +20,8 @@ pub(super) fn question(rng: &mut Rng) -> Op {
 }
 
 /// Generates a change of permissions that is likely to succeed and to affect other calls.
-pub(super) fn regrant(rng: &mut Rng) -> Vec<Op> {
-    let (mut role, mut grant) = (rng.one_of(&ROLES), grant(rng));
+pub(super) fn permission_change(rng: &mut Rng) -> Vec<Op> {
+    let (mut role, mut grant) = (rng.one_of(&ROLES), random_grant(rng));
     if rng.chance(0.3) {
         (role, grant.key, grant.range_end) = (ALICES_ROLE, "a".into(), "c".into());
     }
@@ -41,7 +41,7 @@ pub(super) fn regrant(rng: &mut Rng) -> Vec<Op> {
 
 /// Generates calls that test an edge case of the auth rules. Root's password never changes, so that the liveness check
 /// can log in whenever auth is enabled.
-pub(super) fn oddity(rng: &mut Rng) -> Vec<Op> {
+pub(super) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
     let (user, password) = (name.into(), password(name, 1).into());
     let role = rng.one_of(&["root", "root", ALICES_ROLE, "none"]).into();
@@ -65,15 +65,15 @@ pub(super) fn oddity(rng: &mut Rng) -> Vec<Op> {
             Op::GrantPermission { role, grant }
         }
         11 => Op::UserGet { user },
-        _ => return without_root(rng),
+        _ => return enable_auth_without_root(rng),
     };
     vec![op]
 }
 
 /// Returns calls that try to enable auth while the user `root` or its role is missing, and then restore both.
-fn without_root(rng: &mut Rng) -> Vec<Op> {
+fn enable_auth_without_root(rng: &mut Rng) -> Vec<Op> {
     let root = || "root".into();
-    let loss = match rng.between(1, 3) {
+    let removal = match rng.between(1, 3) {
         1 => Op::UserDelete { user: root() },
         2 => Op::RevokeRole {
             user: root(),
@@ -83,7 +83,7 @@ fn without_root(rng: &mut Rng) -> Vec<Op> {
     };
     vec![
         Op::AuthDisable {},
-        loss,
+        removal,
         Op::AuthEnable {},
         Op::UserAdd {
             user: root(),

@@ -13,90 +13,97 @@ mod trouble;
 mod upkeep;
 mod workload;
 
-use super::cast::Cast;
-use super::menu::Menu;
+use super::cast::InitialState;
+use super::menu::WeightedChoices;
 use super::profile::Profile;
 use super::{pollers, signed};
-use crate::chance::Rng;
 use crate::plan::{Plan, Span};
-use stage::Stage;
-use trouble::Trouble;
+use crate::rng::Rng;
+use stage::FocusedPlanBuilder;
+use trouble::Nemesis;
 
 /// The workload of a focused plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Topic {
+enum WorkloadTopic {
     Keys,
     Accounts,
     Leases,
     Watches,
     Freshness,
-    Queues,
+    LocksAndElections,
     Tokens,
-    Upkeep,
+    Maintenance,
     KeepAlives,
 }
 
-const TOPICS: [(u64, Topic); 9] = [
-    (3, Topic::Keys),
-    (4, Topic::Accounts),
-    (4, Topic::Leases),
-    (4, Topic::Watches),
-    (4, Topic::Freshness),
-    (4, Topic::Queues),
-    (3, Topic::Tokens),
-    (1, Topic::Upkeep),
-    (1, Topic::KeepAlives),
+const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
+    (3, WorkloadTopic::Keys),
+    (4, WorkloadTopic::Accounts),
+    (4, WorkloadTopic::Leases),
+    (4, WorkloadTopic::Watches),
+    (4, WorkloadTopic::Freshness),
+    (4, WorkloadTopic::LocksAndElections),
+    (3, WorkloadTopic::Tokens),
+    (1, WorkloadTopic::Maintenance),
+    (1, WorkloadTopic::KeepAlives),
 ];
 
 /// Fraction of the `default` profile's focused plans that use JWTs.
-const SIGNED: f64 = 0.3;
+const JWT_SHARE: f64 = 0.3;
 
 /// Fills an empty plan with a random topic and nemesis.
 pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
-    let is_signed = profile == Profile::Jwt || profile == Profile::Default && rng.chance(SIGNED);
-    let topic = Menu::all_of(&TOPICS).draw(rng);
-    let trouble = match topic {
+    let uses_jwt = profile == Profile::Jwt || profile == Profile::Default && rng.chance(JWT_SHARE);
+    let topic = WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng);
+    let nemesis = match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
-        Topic::Upkeep => Trouble::None,
-        Topic::KeepAlives => rng.one_of(&[Trouble::None, Trouble::None, Trouble::Elections]),
-        Topic::Freshness => rng.one_of(&[Trouble::Elections, Trouble::LateMessages, Trouble::Lag]),
+        WorkloadTopic::Maintenance => Nemesis::None,
+        WorkloadTopic::KeepAlives => {
+            rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
+        }
+        WorkloadTopic::Freshness => {
+            rng.one_of(&[Nemesis::Elections, Nemesis::LateMessages, Nemesis::Lag])
+        }
         // Installing a snapshot moves open watches past changes that their member never applied.
-        Topic::Watches if rng.chance(0.25) => Trouble::Snapshot,
-        _ => Trouble::draw(profile, rng),
+        WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
+        _ => Nemesis::choose(profile, rng),
     };
-    let mut cast = Cast::draw(rng);
-    cast.auth_on = true;
-    plan.setup = cast.setup();
+    let mut initial_state = InitialState::generate(rng);
+    initial_state.auth_on = true;
+    plan.setup = initial_state.setup();
     plan.network.latency_ms = Span { low: 1, high: 5 };
-    let mut stage = Stage::new(plan);
-    trouble.arrange(&mut stage, rng);
+    let mut builder = FocusedPlanBuilder::new(plan);
+    nemesis.apply(&mut builder, rng);
     match topic {
-        Topic::Keys => workload::keys(&mut stage, rng),
-        Topic::Accounts => workload::accounts(&mut stage, rng),
-        Topic::Leases => workload::leases(&mut stage, rng),
-        Topic::Watches => workload::watches(&mut stage, rng),
-        Topic::Freshness => workload::freshness(&mut stage, rng),
-        Topic::Queues => queues::add(&mut stage, rng),
-        Topic::Tokens => tokens::add(&mut stage, rng),
-        Topic::Upkeep => upkeep::add(&mut stage, rng),
-        Topic::KeepAlives => keep_alives::add(&mut stage, rng),
+        WorkloadTopic::Keys => workload::keys(&mut builder, rng),
+        WorkloadTopic::Accounts => workload::accounts(&mut builder, rng),
+        WorkloadTopic::Leases => workload::leases(&mut builder, rng),
+        WorkloadTopic::Watches => workload::watches(&mut builder, rng),
+        WorkloadTopic::Freshness => workload::freshness(&mut builder, rng),
+        WorkloadTopic::LocksAndElections => queues::add(&mut builder, rng),
+        WorkloadTopic::Tokens => tokens::add(&mut builder, rng),
+        WorkloadTopic::Maintenance => upkeep::add(&mut builder, rng),
+        WorkloadTopic::KeepAlives => keep_alives::add(&mut builder, rng),
     }
-    if let Some(member) = stage.starting {
-        let poller = pollers::poller("poller", member, 24, stage.lasts_ms, rng);
-        stage.plan.clients.push(poller);
+    if let Some(member) = builder.starting_member {
+        let poller = pollers::poller("poller", member, 24, builder.duration_ms, rng);
+        builder.plan.clients.push(poller);
     }
-    if stage.plan.cluster.members > 1
-        && matches!(topic, Topic::Accounts | Topic::Freshness | Topic::Tokens)
+    if builder.plan.cluster.members > 1
+        && matches!(
+            topic,
+            WorkloadTopic::Accounts | WorkloadTopic::Freshness | WorkloadTopic::Tokens
+        )
     {
-        relay::add(&mut stage, rng);
+        relay::add(&mut builder, rng);
     }
-    let mut plan = stage.plan;
-    if is_signed {
+    let mut plan = builder.plan;
+    if uses_jwt {
         let mut tokens = signed::tokens(&plan.cluster, rng);
         // Use the fast method. Broad plans cover the others, which take longer than the rest of a call.
         tokens.method = "HS256".to_owned();
         tokens.verify_only.clear();
-        signed::clients(&mut plan.clients, &tokens, &plan.cluster, rng);
+        signed::adapt_logins(&mut plan.clients, &tokens, &plan.cluster, rng);
         plan.cluster.signed_tokens = Some(tokens);
     }
     plan

@@ -1,8 +1,8 @@
 //! Generates users who wait for a lock or an election while root revokes their leases, deletes their keys and changes
 //! their permissions.
 
-use super::stage::Stage;
-use crate::chance::Rng;
+use super::stage::FocusedPlanBuilder;
+use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 use gatehouse_judge::text::Text;
 
@@ -12,64 +12,64 @@ const NAME: &str = "queue";
 /// The user and lease ID of each waiting client.
 const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss", 4)];
 
-pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
-    stage.prepare(Op::RoleAdd { role: name() });
-    stage.prepare(permit(GrantKind::Readwrite));
+pub(super) fn add(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    builder.add_setup_step(Op::RoleAdd { role: name() });
+    builder.add_setup_step(grant_permission(GrantKind::Readwrite));
     for user in ["alice", "bob"] {
-        stage.prepare(Op::GrantRole {
+        builder.add_setup_step(Op::GrantRole {
             user: user.into(),
             role: name(),
         });
     }
     let is_election = rng.chance(0.5);
     for (user, lease) in WAITERS {
-        stage.prepare(Op::LeaseGrant { lease, ttl: 30 });
+        builder.add_setup_step(Op::LeaseGrant { lease, ttl: 30 });
         let ops = (0..3)
-            .flat_map(|round| turn(is_election, lease, round, rng))
+            .flat_map(|round| acquire_and_release(is_election, lease, round, rng))
             .collect();
-        let patience = stage.lasts_ms * rng.between(1, 4) / 3;
-        let waiter = stage.client(user, stage.somewhere(rng), ops);
+        let timeout_ms = builder.duration_ms * rng.between(1, 4) / 3;
+        let waiter = builder.add_client(user, builder.random_member(rng), ops);
         waiter.retry = false;
         for step in &mut waiter.steps[1..] {
-            step.when.timeout_ms = Some(patience);
+            step.when.timeout_ms = Some(timeout_ms);
         }
     }
     let ops = (0..rng.between(2, 8))
         .flat_map(|_| interference(rng))
         .collect();
-    stage.client("root", stage.ahead(), ops);
+    builder.add_client("root", builder.up_to_date_members(), ops);
     if is_election {
         let user = rng.one_of(&["boss", "alice", "dave"]);
-        stage
-            .client(
+        builder
+            .add_client(
                 user,
-                stage.somewhere(rng),
+                builder.random_member(rng),
                 vec![Op::Leader { name: name() }; 10],
             )
             .retry = false;
         let observe = Op::Observe {
             name: name(),
-            for_ms: stage.lasts_ms,
+            for_ms: builder.duration_ms,
         };
         let user = rng.one_of(&["boss", "alice", "alice"]);
-        stage.client(user, stage.somewhere(rng), vec![observe]);
+        builder.add_client(user, builder.random_member(rng), vec![observe]);
     }
 }
 
 /// Returns one round of calls that acquire the lock or leadership, use it, and usually release it.
-fn turn(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
-    let says = |what: &str| Text::from(format!("{lease} {what} {round}"));
+fn acquire_and_release(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
+    let value_for = |text: &str| Text::from(format!("{lease} {text} {round}"));
     let mut ops = if is_election {
         vec![
             Op::Campaign {
                 name: name(),
                 lease,
-                value: says("stands"),
+                value: value_for("stands"),
             },
             Op::Proclaim {
                 name: name(),
                 lease,
-                value: says("leads"),
+                value: value_for("leads"),
                 elected: 0,
             },
             // Sometimes resign with the revision of a different leader key.
@@ -110,17 +110,17 @@ fn interference(rng: &mut Rng) -> Vec<Op> {
             })
             .into(),
         _ => vec![
-            permit(rng.one_of(&[GrantKind::Read, GrantKind::Write])),
+            grant_permission(rng.one_of(&[GrantKind::Read, GrantKind::Write])),
             Op::Unlock {
                 name: name(),
                 lease,
             },
-            permit(GrantKind::Readwrite),
+            grant_permission(GrantKind::Readwrite),
         ],
     }
 }
 
-fn permit(kind: GrantKind) -> Op {
+fn grant_permission(kind: GrantKind) -> Op {
     let (key, range_end) = (format!("{NAME}/").into(), format!("{NAME}0").into());
     Op::GrantPermission {
         role: name(),

@@ -1,29 +1,34 @@
 //! Generates a client that makes a change on one member and immediately depends on the change on another member.
 
-use super::stage::{Stage, after};
-use crate::chance::Rng;
+use super::stage::{FocusedPlanBuilder, after};
 use crate::fuzz::cast::{login_as, password};
-use crate::fuzz::data_calls::{local_get, plain_put};
-use crate::plan::{MemberName, Members, Step};
+use crate::fuzz::data_calls::{plain_put, serializable_get};
+use crate::plan::{MemberRole, MemberSelector, Step};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 const ROUNDS: u64 = 5;
 
-pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
-    let behind = stage
-        .laggard
-        .map_or(Members::Named(MemberName::Follower), Members::One);
-    let pause = stage.lasts_ms / ROUNDS;
-    let client = stage.client("root", Members::Named(MemberName::Leader), Vec::new());
+pub(super) fn add(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let lagging_member = builder.lagging_member.map_or(
+        MemberSelector::Named(MemberRole::Follower),
+        MemberSelector::One,
+    );
+    let pause = builder.duration_ms / ROUNDS;
+    let client = builder.add_client(
+        "root",
+        MemberSelector::Named(MemberRole::Leader),
+        Vec::new(),
+    );
     for round in 0..ROUNDS {
-        let (changes, reliance) = draw(round, rng);
+        let (changes, dependent_call) = generate_round(round, rng);
         let mut changes = changes.into_iter();
         client
             .steps
             .extend(changes.next().map(|first| after(0, pause, first)));
         client.steps.extend(changes.map(Step::plain));
-        let mut step = Step::plain(reliance);
-        step.when.member = Some(behind.clone());
+        let mut step = Step::plain(dependent_call);
+        step.when.member = Some(lagging_member.clone());
         // Store the login in another session, so that the client keeps root's token.
         step.when.session = matches!(step.op, Op::Login { .. }).then(|| "other".to_owned());
         client.steps.push(step);
@@ -31,7 +36,7 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
 }
 
 /// Generates changes, and a call that must observe them.
-fn draw(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
+fn generate_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     let name = format!("new-{round}");
     let text = || name.as_str().into();
     let role = Op::RoleAdd { role: text() };
@@ -43,7 +48,7 @@ fn draw(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     let grant = Op::LeaseGrant { lease, ttl: 60 };
     match rng.between(1, 10) {
         1 | 2 => (vec![role, login_as("root")], plain_put("d", &name)),
-        3 => (vec![role, login_as("root")], local_get("d")),
+        3 => (vec![role, login_as("root")], serializable_get("d")),
         4 => (vec![role], Op::RoleGet { role: text() }),
         5 => (vec![role], Op::AuthStatus {}),
         6 => (vec![user], login_as(&name)),

@@ -1,7 +1,7 @@
 //! Generates key-value requests with all their options.
 
-use crate::chance::Rng;
 use crate::fuzz::cast::{KEYS, RANGES};
+use crate::rng::Rng;
 use gatehouse_judge::record::{
     Compare, GetOptions, Op, Operand, PutOptions, Relation, SortBy, WatchOptions,
 };
@@ -11,38 +11,42 @@ use gatehouse_judge::text::Text;
 pub(super) const LEASES: [i64; 3] = [1, 2, 3];
 
 /// Generates the key-value requests of one plan.
-pub(super) struct Requests {
+pub(super) struct RequestGenerator {
     /// Fraction of the puts that have a lease.
-    leased: f64,
+    lease_share: f64,
     /// Revisions at which the plan compacts. Reads and watches use these revisions and their neighbours.
-    landmarks: [i64; 3],
-    values: u64,
+    compaction_revisions: [i64; 3],
+    value_counter: u64,
 }
 
-impl Requests {
-    pub(super) fn new(leased: f64, rng: &mut Rng) -> Requests {
-        let landmarks = [rng.number(3, 8), rng.number(7, 14), rng.number(12, 24)];
-        Requests {
-            leased,
-            landmarks,
-            values: 0,
+impl RequestGenerator {
+    pub(super) fn new(lease_share: f64, rng: &mut Rng) -> RequestGenerator {
+        let compaction_revisions = [
+            rng.between_i64(3, 8),
+            rng.between_i64(7, 14),
+            rng.between_i64(12, 24),
+        ];
+        RequestGenerator {
+            lease_share,
+            compaction_revisions,
+            value_counter: 0,
         }
     }
 
     pub(super) fn put(&mut self, rng: &mut Rng) -> Op {
-        self.values += 1;
+        self.value_counter += 1;
         let (key, prev_kv) = (rng.one_of(&KEYS).into(), rng.chance(0.3));
         let options = PutOptions {
             ignore_value: rng.chance(0.12),
             ignore_lease: rng.chance(0.12),
         };
-        let is_leased = !options.ignore_lease && rng.chance(self.leased);
+        let is_leased = !options.ignore_lease && rng.chance(self.lease_share);
         let lease = if is_leased { rng.one_of(&LEASES) } else { 0 };
         // Large values are stored through a different code path.
         let width = if rng.chance(0.05) { 220 } else { 0 };
         let value = match options.ignore_value {
             true => Text::default(),
-            false => format!("v{:0width$}", self.values).into(),
+            false => format!("v{:0width$}", self.value_counter).into(),
         };
         if options == PutOptions::default() {
             return Op::Put {
@@ -62,12 +66,12 @@ impl Requests {
     }
 
     /// Generates a read. Only a read outside a transaction can be streamed in parts.
-    pub(super) fn get(&self, alone: bool, rng: &mut Rng) -> Op {
+    pub(super) fn get(&self, outside_txn: bool, rng: &mut Rng) -> Op {
         let (key, range_end) = target(rng);
         let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
         let revision = self.revision(0.25, rng);
         if rng.chance(0.4) {
-            let (count_only, in_parts) = (rng.chance(0.25), alone && rng.chance(0.3));
+            let (count_only, in_parts) = (rng.chance(0.25), outside_txn && rng.chance(0.3));
             return Op::Get {
                 key,
                 range_end,
@@ -119,14 +123,14 @@ impl Requests {
     /// Generates a transaction with at most `depth` levels of nested transactions.
     pub(super) fn txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
         if rng.chance(0.4) {
-            return self.txn_of_one(depth, rng);
+            return self.single_part_txn(depth, rng);
         }
         let compare = (0..rng.between(0, 2)).map(|_| self.compare(rng)).collect();
         let last = if rng.chance(0.3) { 4 } else { 10 };
         let [success, failure] = [(); 2].map(|()| {
             let ops = (0..rng.between(0, 3)).map(|_| match rng.between(1, last) {
                 1..=4 => self.get(false, rng),
-                5 => Requests::delete(rng),
+                5 => RequestGenerator::delete(rng),
                 6 if depth > 0 => self.txn(depth - 1, rng),
                 _ => self.put(rng),
             });
@@ -140,7 +144,7 @@ impl Requests {
     }
 
     /// Generates a transaction with a single comparison or operation, so that one permission check decides its outcome.
-    fn txn_of_one(&mut self, depth: u64, rng: &mut Rng) -> Op {
+    fn single_part_txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
         let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
         let branch = if rng.chance(0.7) {
             &mut success
@@ -150,8 +154,8 @@ impl Requests {
         match rng.between(1, 5) {
             1 => compare.push(self.compare(rng)),
             2 => branch.push(self.get(false, rng)),
-            3 => branch.push(Requests::delete(rng)),
-            4 if depth > 0 => branch.push(self.txn_of_one(depth - 1, rng)),
+            3 => branch.push(RequestGenerator::delete(rng)),
+            4 if depth > 0 => branch.push(self.single_part_txn(depth - 1, rng)),
             _ => branch.push(self.put(rng)),
         }
         Op::Txn {
@@ -163,7 +167,7 @@ impl Requests {
 
     pub(super) fn compact(&self, rng: &mut Rng) -> Op {
         Op::Compact {
-            revision: rng.one_of(&self.landmarks),
+            revision: rng.one_of(&self.compaction_revisions),
         }
     }
 
@@ -191,10 +195,10 @@ impl Requests {
         let (key, range_end) = target(rng);
         let operand = match rng.between(1, 5) {
             1 => Operand::Value(rng.one_of(&["", "first", "v3"]).into()),
-            2 => Operand::Version(rng.number(0, 3)),
+            2 => Operand::Version(rng.between_i64(0, 3)),
             3 => Operand::ModRevision(self.revision(0.8, rng)),
             4 => Operand::CreateRevision(self.revision(0.8, rng)),
-            _ => Operand::Lease(rng.number(0, 2)),
+            _ => Operand::Lease(rng.between_i64(0, 2)),
         };
         let relations = [
             Relation::Equals,
@@ -208,7 +212,7 @@ impl Requests {
     /// With probability `chance`, returns a revision at or next to a compaction revision. Otherwise returns 0.
     fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
         if rng.chance(chance) {
-            rng.one_of(&self.landmarks) + rng.one_of(&[-1, 0, 0, 1])
+            rng.one_of(&self.compaction_revisions) + rng.one_of(&[-1, 0, 0, 1])
         } else {
             0
         }

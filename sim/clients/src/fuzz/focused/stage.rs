@@ -1,59 +1,69 @@
 //! A builder for focused plans.
 
-use crate::chance::Rng;
 use crate::fuzz::cast::login_as;
-use crate::fuzz::encounters::before_auth_is_on;
-use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberName, Members, Plan, Span, Step};
+use crate::fuzz::encounters::insert_before_auth_enable;
+use crate::plan::{
+    Client, Fault, FaultKind, FaultTime, MemberRole, MemberSelector, Plan, Span, Step,
+};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// User name that stands for a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
 /// A focused plan under construction, with the facts about its faults that the workload needs.
-pub(super) struct Stage {
+pub(super) struct FocusedPlanBuilder {
     pub(super) plan: Plan,
     /// Time for which the clients should run, in milliseconds.
-    pub(super) lasts_ms: u64,
+    pub(super) duration_ms: u64,
     /// The member that the faults cause to lag, if any.
-    pub(super) laggard: Option<u64>,
+    pub(super) lagging_member: Option<u64>,
     /// The member that restarts or joins, if a client should poll it during its start.
-    pub(super) starting: Option<u64>,
+    pub(super) starting_member: Option<u64>,
 }
 
-impl Stage {
-    pub(super) fn new(plan: Plan) -> Stage {
-        Stage {
+impl FocusedPlanBuilder {
+    pub(super) fn new(plan: Plan) -> FocusedPlanBuilder {
+        FocusedPlanBuilder {
             plan,
-            lasts_ms: 0,
-            laggard: None,
-            starting: None,
+            duration_ms: 0,
+            lagging_member: None,
+            starting_member: None,
         }
     }
 
     /// Adds a set-up step that runs before auth is enabled.
-    pub(super) fn prepare(&mut self, op: Op) {
-        before_auth_is_on(&mut self.plan.setup, op);
+    pub(super) fn add_setup_step(&mut self, op: Op) {
+        insert_before_auth_enable(&mut self.plan.setup, op);
     }
 
     /// Returns all members except the lagging one, to be used round-robin.
-    pub(super) fn ahead(&self) -> Members {
+    pub(super) fn up_to_date_members(&self) -> MemberSelector {
         let all = 1..=self.plan.cluster.members;
-        Members::Rotate(all.filter(|member| Some(*member) != self.laggard).collect())
+        MemberSelector::Rotate(
+            all.filter(|member| Some(*member) != self.lagging_member)
+                .collect(),
+        )
     }
 
     /// Chooses the member that a client calls, with a bias towards the lagging member.
-    pub(super) fn somewhere(&self, rng: &mut Rng) -> Members {
-        match (rng.between(1, 4), self.laggard) {
-            (1, _) => Members::Named(MemberName::Any),
-            (2 | 3, Some(laggard)) => Members::One(laggard),
-            _ => Members::One(rng.between(1, self.plan.cluster.members)),
+    pub(super) fn random_member(&self, rng: &mut Rng) -> MemberSelector {
+        match (rng.between(1, 4), self.lagging_member) {
+            (1, _) => MemberSelector::Named(MemberRole::Any),
+            (2 | 3, Some(laggard)) => MemberSelector::One(laggard),
+            _ => MemberSelector::One(rng.between(1, self.plan.cluster.members)),
         }
     }
 
     /// Adds a client that logs in as `user` and spreads `ops` over the plan's duration. It retries as etcd's clients
     /// do.
-    pub(super) fn client(&mut self, user: &str, member: Members, ops: Vec<Op>) -> &mut Client {
-        let high = 2 * self.lasts_ms / (ops.len() as u64 + 1);
+    pub(super) fn add_client(
+        &mut self,
+        user: &str,
+        member: MemberSelector,
+        ops: Vec<Op>,
+    ) -> &mut Client {
+        let high = 2 * self.duration_ms / (ops.len() as u64 + 1);
         let mut steps = vec![Step::plain(login_as(user))];
         steps.extend(ops.into_iter().map(|op| after(0, high, op)));
         steps.retain(|step| step.op != login_as(ANONYMOUS));
@@ -70,7 +80,7 @@ impl Stage {
     }
 
     /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns its timing for further changes.
-    pub(super) fn fault(&mut self, kind: FaultKind, at_ms: u64, for_ms: u64) -> &mut FaultTime {
+    pub(super) fn add_fault(&mut self, kind: FaultKind, at_ms: u64, for_ms: u64) -> &mut FaultTime {
         let exactly = |ms| Span { low: ms, high: ms };
         let when = FaultTime {
             at_ms: exactly(at_ms),

@@ -1,15 +1,15 @@
 //! Generates alarm and learner calls in arbitrary order, sent by root and by callers without permission.
 
-use super::requests::{Requests, lease_call};
-use super::stage::{ANONYMOUS, Stage};
-use crate::chance::Rng;
-use crate::plan::Members;
+use super::requests::{RequestGenerator, lease_call};
+use super::stage::{ANONYMOUS, FocusedPlanBuilder};
+use crate::plan::MemberSelector;
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Adds the maintenance workload to a single-member plan. The learners never start, so the member alone remains a
 /// quorum.
-pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
-    stage.plan.cluster.spares = 2;
+pub(super) fn add(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    builder.plan.cluster.spares = 2;
     let learner = |new| Op::MemberAdd { new, learner: true };
     let calls = [
         learner(2),
@@ -29,15 +29,15 @@ pub(super) fn add(stage: &mut Stage, rng: &mut Rng) {
         let mut ops: Vec<Op> = (0..14).filter_map(|_| rng.pick(&calls).cloned()).collect();
         ops.extend([2, 2, 1].map(|old| Op::MemberRemove { old }));
         ops.push(Op::AlarmDisarm { of: 1 });
-        let client = stage.client(user, Members::One(1), ops);
+        let client = builder.add_client(user, MemberSelector::One(1), ops);
         client.retry = user == "root";
     }
-    let mut requests = Requests::new(0.1, rng);
+    let mut requests = RequestGenerator::new(0.1, rng);
     let ops = (0..40).map(|_| match rng.between(1, 5) {
         1 => requests.put(rng),
-        2 => Requests::delete(rng),
+        2 => RequestGenerator::delete(rng),
         3 => lease_call(rng),
         _ => requests.txn(1, rng),
     });
-    stage.client("boss", Members::One(1), ops.collect());
+    builder.add_client("boss", MemberSelector::One(1), ops.collect());
 }

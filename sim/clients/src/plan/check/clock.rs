@@ -1,6 +1,6 @@
 //! Validates a plan's clock drifts and clock jumps.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::{FaultKind, Plan};
 
 /// Maximum clock drift in either direction, in parts per million. This is 10 %, a hundred times the drift of real
@@ -11,32 +11,36 @@ const JUMP_MS_MAX: u64 = 86_400_000;
 
 impl Plan {
     /// Checks `cluster.drift_ppm`.
-    pub(super) fn check_drift(&self) -> Checked {
+    pub(super) fn check_drift(&self) -> CheckResult {
         let drifts = &self.cluster.drift_ppm;
         let field = "cluster.drift_ppm";
         if drifts.len() as u64 > self.cluster.members {
-            let (named, members) = (drifts.len(), self.cluster.members);
-            return wrong(field, format!("{named} clocks for {members} members"));
+            let (listed, members) = (drifts.len(), self.cluster.members);
+            return invalid(field, format!("{listed} clocks for {members} members"));
         }
         drifts
             .iter()
-            .try_for_each(|ppm| within(field, *ppm, DRIFT_PPM_MAX))
+            .try_for_each(|ppm| check_magnitude(field, *ppm, DRIFT_PPM_MAX))
     }
 }
 
 /// Checks the size of a clock drift or clock jump. Accepts all other kinds of faults.
-pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
+pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
-        FaultKind::ClockDrift { ppm, .. } => within(&format!("{field}, ppm"), *ppm, DRIFT_PPM_MAX),
-        FaultKind::ClockJump { ms, .. } => within(&format!("{field}, ms"), *ms, JUMP_MS_MAX),
+        FaultKind::ClockDrift { ppm, .. } => {
+            check_magnitude(&format!("{field}, ppm"), *ppm, DRIFT_PPM_MAX)
+        }
+        FaultKind::ClockJump { ms, .. } => {
+            check_magnitude(&format!("{field}, ms"), *ms, JUMP_MS_MAX)
+        }
         _ => Ok(()),
     }
 }
 
-fn within(field: &str, number: i64, most: u64) -> Checked {
-    if number.unsigned_abs() <= most {
+fn check_magnitude(field: &str, number: i64, max: u64) -> CheckResult {
+    if number.unsigned_abs() <= max {
         Ok(())
     } else {
-        wrong(field, format!("-{most} to {most}, not {number}"))
+        invalid(field, format!("-{max} to {max}, not {number}"))
     }
 }

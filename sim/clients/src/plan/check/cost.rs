@@ -1,6 +1,6 @@
 //! Validates a plan's bandwidth, sync time and CPU time.
 
-use super::value::{Checked, latency, wrong};
+use super::value::{CheckResult, invalid, latency};
 use crate::plan::Plan;
 
 /// Maximum of `network.bandwidth_kbit`: 100 Gbit/s.
@@ -10,19 +10,19 @@ const BANDWIDTH_KBIT_MAX: u64 = 100_000_000;
 const ROW_US_MAX: u64 = 1_000_000;
 
 impl Plan {
-    pub(super) fn check_costs(&self) -> Checked {
+    pub(super) fn check_costs(&self) -> CheckResult {
         if let Some(kbit) = self.network.bandwidth_kbit
             && !(1..=BANDWIDTH_KBIT_MAX).contains(&kbit)
         {
             let problem = format!("1 to {BANDWIDTH_KBIT_MAX}, not {kbit}");
-            return wrong("network.bandwidth_kbit", problem);
+            return invalid("network.bandwidth_kbit", problem);
         }
         if let Some(span) = self.cluster.row_us
             && (span.low > span.high || span.high > ROW_US_MAX)
         {
             let (low, high) = (span.low, span.high);
             let problem = format!("0 to {ROW_US_MAX}, the lowest first, not [{low}, {high}]");
-            return wrong("cluster.row_us", problem);
+            return invalid("cluster.row_us", problem);
         }
         let sync_ms = self.cluster.sync_ms;
         sync_ms.map_or(Ok(()), |span| latency("cluster.sync_ms", span))

@@ -1,6 +1,6 @@
 //! Validates a plan's disk faults.
 
-use super::value::{Checked, latency, wrong};
+use super::value::{CheckResult, invalid, latency};
 use crate::plan::{FaultKind, Plan, Span};
 
 /// Maximum number of disk operations before a power cut. This is a few thousand commits.
@@ -16,59 +16,59 @@ impl Plan {
     /// Checks that disk corruption and disk loss leave a quorum. A member with a corrupted or lost store may never
     /// return, and is not replaced. The targets of faults are not known in advance, so each fault is assumed to hit a
     /// different member.
-    pub(super) fn check_rot(&self) -> Checked {
-        let takes = |kind: &FaultKind| {
+    pub(super) fn check_rot(&self) -> CheckResult {
+        let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })
         };
-        let count = self.faults.iter().filter(|fault| takes(&fault.kind));
+        let count = self.faults.iter().filter(|fault| loses_store(&fault.kind));
         let count = count.count() as u64;
-        let most = (self.cluster.members - 1) / 2;
-        if count <= most {
+        let max = (self.cluster.members - 1) / 2;
+        if count <= max {
             return Ok(());
         }
         let members = self.cluster.members;
         let problem = format!(
-            "{count} times disk-rot or disk-loss; of {members} members at most {most} may lose their store"
+            "{count} times disk-rot or disk-loss; of {members} members at most {max} may lose their store"
         );
-        wrong("fault", problem)
+        invalid("fault", problem)
     }
 }
 
 /// Checks the parameters of a disk fault. Accepts all other kinds of faults.
-pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
+pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::PowerCut { operations, .. } => {
-            within(&format!("{field}, operations"), *operations, OPERATIONS_MAX)
+            check_span(&format!("{field}, operations"), *operations, OPERATIONS_MAX)
         }
         FaultKind::DiskRot { bytes, .. } => {
-            count(&format!("{field}, bytes"), *bytes, ROT_BYTES_MAX)
+            check_count(&format!("{field}, bytes"), *bytes, ROT_BYTES_MAX)
         }
         FaultKind::DiskError {
             next: Some(next), ..
-        } => count(&format!("{field}, next"), *next, FAILING_MAX),
+        } => check_count(&format!("{field}, next"), *next, FAILING_MAX),
         FaultKind::DiskFull { room, .. } => {
-            within(&format!("{field}, room"), *room, ROOM_BYTES_MAX)
+            check_span(&format!("{field}, room"), *room, ROOM_BYTES_MAX)
         }
         FaultKind::DiskSlow { ms, .. } => latency(&format!("{field}, ms"), *ms),
         _ => Ok(()),
     }
 }
 
-fn count(field: &str, number: u64, most: u64) -> Checked {
-    if (1..=most).contains(&number) {
+fn check_count(field: &str, number: u64, max: u64) -> CheckResult {
+    if (1..=max).contains(&number) {
         Ok(())
     } else {
-        wrong(field, format!("1 to {most}, not {number}"))
+        invalid(field, format!("1 to {max}, not {number}"))
     }
 }
 
-fn within(field: &str, span: Span, most: u64) -> Checked {
+fn check_span(field: &str, span: Span, max: u64) -> CheckResult {
     if span.low > span.high {
         let Span { low, high } = span;
-        return wrong(field, format!("[{low}, {high}] has its lowest number last"));
+        return invalid(field, format!("[{low}, {high}] has its lowest number last"));
     }
-    if span.high > most {
-        return wrong(field, format!("at most {most}, not {}", span.high));
+    if span.high > max {
+        return invalid(field, format!("at most {max}, not {}", span.high));
     }
     Ok(())
 }

@@ -4,10 +4,10 @@
 
 mod clock;
 mod cost;
+mod credentials;
 mod disk;
 mod retention;
 mod sending;
-mod signed;
 mod snapshot;
 mod transaction;
 mod value;
@@ -16,14 +16,14 @@ mod waits;
 
 pub use value::PlanError;
 
-use super::nearest::no_such_bug;
-use super::{Client, Fault, FaultKind, Members, Plan, Step, VERSION};
+use super::suggestions::no_such_bug;
+use super::{Client, Fault, FaultKind, MemberSelector, Plan, Step, VERSION};
 use gatehouse::planted::Bug;
-use gatehouse::window::Window;
+use gatehouse::window::DelayWindow;
 use gatehouse_judge::marks::Mark;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
-use value::{Checked, latency, name, rate, span, time, wrong};
+use value::{CheckResult, invalid, latency, name, rate, span, time};
 
 /// Maximum number of members. etcd advises against more than 7.
 pub const MEMBERS_MAX: u64 = 7;
@@ -40,9 +40,9 @@ impl Plan {
     ///
     /// # Errors
     /// Returns an error for the first invalid field.
-    pub fn check(&self) -> Checked {
+    pub fn check(&self) -> CheckResult {
         if self.version != VERSION {
-            return wrong(
+            return invalid(
                 "version",
                 format!("this build reads version {VERSION}, not {}", self.version),
             );
@@ -50,15 +50,15 @@ impl Plan {
         name("name", &self.name)?;
         let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if !self.name.chars().all(plain) {
-            return wrong("name", "use lower-case letters, digits and hyphens only");
+            return invalid("name", "use lower-case letters, digits and hyphens only");
         }
         time("limit_ms", self.limit_ms)?;
         self.check_cluster()?;
         if let Some(bug) = &self.bug {
-            planted("bug", bug)?;
+            check_bug_name("bug", bug)?;
         }
         for (at, shown) in self.shows.iter().enumerate() {
-            planted(&format!("shows {}, bug", at + 1), &shown.bug)?;
+            check_bug_name(&format!("shows {}, bug", at + 1), &shown.bug)?;
         }
         self.check_windows()?;
         self.check_steps()?;
@@ -72,27 +72,27 @@ impl Plan {
         self.check_waits()
     }
 
-    fn check_cluster(&self) -> Checked {
+    fn check_cluster(&self) -> CheckResult {
         let cluster = &self.cluster;
         if !(1..=MEMBERS_MAX).contains(&cluster.members) {
-            return wrong(
+            return invalid(
                 "cluster.members",
                 format!("1 to {MEMBERS_MAX}, not {}", cluster.members),
             );
         }
         if cluster.machines() > MEMBERS_MAX {
             let problem = format!("with the members no more than {MEMBERS_MAX}");
-            return wrong("cluster.spares", problem);
+            return invalid("cluster.spares", problem);
         }
         if !(1..=10_000).contains(&cluster.heartbeat_ms) {
-            return wrong(
+            return invalid(
                 "cluster.heartbeat_ms",
                 format!("1 to 10000, not {}", cluster.heartbeat_ms),
             );
         }
         let least = cluster.heartbeat_ms * 5;
         if !(least..=60_000).contains(&cluster.election_ms) {
-            return wrong(
+            return invalid(
                 "cluster.election_ms",
                 format!(
                     "five heartbeats ({least}) to 60000, not {}",
@@ -109,18 +109,18 @@ impl Plan {
         self.check_snapshots()?;
         self.check_retention()?;
         self.check_tokens()?;
-        self.check_signed()?;
+        self.check_jwt_config()?;
         self.check_certificates()?;
         let clients = self.clients.iter().map(|client| client.copies.unwrap_or(1));
         let clients = clients.fold(0_u64, u64::saturating_add);
         if clients > CLIENTS_MAX {
-            return wrong(
+            return invalid(
                 "client",
                 format!("{clients} clients, the limit is {CLIENTS_MAX}"),
             );
         }
         if self.faults.len() > FAULTS_MAX {
-            return wrong(
+            return invalid(
                 "fault",
                 format!("{} faults, the limit is {FAULTS_MAX}", self.faults.len()),
             );
@@ -128,10 +128,10 @@ impl Plan {
         Ok(())
     }
 
-    fn check_shows(&self) -> Checked {
+    fn check_shows(&self) -> CheckResult {
         let retries = self.clients.iter().any(|client| client.retry);
         if self.expect.max_gap_ms.is_some() && !retries {
-            return wrong(
+            return invalid(
                 "expect.max_gap_ms",
                 "only clients with retry = true are measured, and there is none",
             );
@@ -140,13 +140,13 @@ impl Plan {
         for (at, shown) in self.shows.iter().enumerate() {
             if let Some(name) = shown.by.iter().find(unknown) {
                 let problem = format!("no client is called \"{name}\"");
-                return wrong(format!("shows {}, by", at + 1), problem);
+                return invalid(format!("shows {}, by", at + 1), problem);
             }
         }
         Ok(())
     }
 
-    fn check_tokens(&self) -> Checked {
+    fn check_tokens(&self) -> CheckResult {
         let tokens = &self.tokens;
         if tokens.ttl_ms < self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN {
             let least = self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN;
@@ -154,7 +154,7 @@ impl Plan {
                 "{TOKEN_TTL_HEARTBEATS_MIN} heartbeats ({least}) at least, not {}",
                 tokens.ttl_ms
             );
-            return wrong("tokens.ttl_ms", problem);
+            return invalid("tokens.ttl_ms", problem);
         }
         time("tokens.ttl_ms", tokens.ttl_ms)?;
         for (field, most) in [
@@ -162,19 +162,23 @@ impl Plan {
             ("tokens.total_max", tokens.total_max),
         ] {
             if most == 0 {
-                return wrong(field, "1 at least, or nobody could log in");
+                return invalid(field, "1 at least, or nobody could log in");
             }
         }
         Ok(())
     }
 
-    fn check_windows(&self) -> Checked {
-        let known = |name: &str| Window::ALL.into_iter().any(|window| window.name() == name);
+    fn check_windows(&self) -> CheckResult {
+        let known = |name: &str| {
+            DelayWindow::ALL
+                .into_iter()
+                .any(|window| window.name() == name)
+        };
         for (at, window) in self.windows.iter().enumerate() {
             let field = format!("window {}", at + 1);
             if !known(&window.name) {
-                let names = Window::ALL.map(Window::name).join(", ");
-                return wrong(
+                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
+                return invalid(
                     format!("{field}, name"),
                     format!("there is no \"{}\", only {names}", window.name),
                 );
@@ -189,37 +193,37 @@ impl Plan {
         let unknown = |name: &&String| !known(name) && !is_mark(name);
         match self.expect.marks.keys().find(unknown) {
             Some(name) => {
-                let names = Window::ALL.map(Window::name).join(", ");
+                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
                 let marks = Mark::ALL.map(Mark::name).join(", ");
                 let problem = format!("there is no \"{name}\", only {names}, {marks}");
-                wrong("expect.marks", problem)
+                invalid("expect.marks", problem)
             }
             None => Ok(()),
         }
     }
 
-    fn check_member(&self, field: &str, member: u64) -> Checked {
+    fn check_member(&self, field: &str, member: u64) -> CheckResult {
         let members = self.cluster.machines();
         if (1..=members).contains(&member) {
             Ok(())
         } else {
-            wrong(
+            invalid(
                 field,
                 format!("members are numbered 1 to {members}, there is no {member}"),
             )
         }
     }
 
-    fn check_members(&self, field: &str, members: &Members) -> Checked {
+    fn check_members(&self, field: &str, members: &MemberSelector) -> CheckResult {
         match members {
-            Members::One(member) => self.check_member(field, *member),
-            Members::Rotate(list) if list.is_empty() => {
-                wrong(field, "an empty list names no member")
+            MemberSelector::One(member) => self.check_member(field, *member),
+            MemberSelector::Rotate(list) if list.is_empty() => {
+                invalid(field, "an empty list names no member")
             }
-            Members::Rotate(list) => list
+            MemberSelector::Rotate(list) => list
                 .iter()
                 .try_for_each(|member| self.check_member(field, *member)),
-            Members::Named(_) => Ok(()),
+            MemberSelector::Named(_) => Ok(()),
         }
     }
 
@@ -241,19 +245,19 @@ impl Plan {
         setup.chain(clients)
     }
 
-    fn check_steps(&self) -> Checked {
+    fn check_steps(&self) -> CheckResult {
         let mut names = BTreeSet::new();
         for (at, client) in self.clients.iter().enumerate() {
             let field = format!("client {}, name", at + 1);
             name(&field, &client.name)?;
             for name in client.names() {
                 if names.contains(&name) {
-                    return wrong(field, format!("two clients are called \"{name}\""));
+                    return invalid(field, format!("two clients are called \"{name}\""));
                 }
                 names.insert(name);
             }
             if client.name == "setup" || client.name.starts_with("liveness") {
-                return wrong(
+                return invalid(
                     field,
                     format!("\"{}\" is a name of the simulator's own", client.name),
                 );
@@ -270,7 +274,7 @@ impl Plan {
                 )?;
             }
             if client.copies == Some(0) {
-                return wrong(format!("client \"{}\", copies", client.name), "1 at least");
+                return invalid(format!("client \"{}\", copies", client.name), "1 at least");
             }
         }
         for (at, step) in self.setup.iter().enumerate() {
@@ -281,13 +285,13 @@ impl Plan {
                 ("repeat", when.repeat.is_some()),
                 ("expect", when.expect.is_some()),
             ];
-            let said = others
+            let is_set = others
                 .into_iter()
-                .filter_map(|(field, said)| said.then_some(field));
+                .filter_map(|(field, is_set)| is_set.then_some(field));
             let awaited = step.waits().map(|(field, _)| field);
-            if let Some(field) = awaited.chain(said).next() {
+            if let Some(field) = awaited.chain(is_set).next() {
                 let problem = "set-up steps run once, one after the other, until each is done";
-                return wrong(format!("setup, step {}, {field}", at + 1), problem);
+                return invalid(format!("setup, step {}, {field}", at + 1), problem);
             }
         }
         for (field, step) in self.steps() {
@@ -295,7 +299,7 @@ impl Plan {
         }
         let total = (self.setup.len() as u64).saturating_add(self.calls());
         if total > STEPS_MAX {
-            return wrong(
+            return invalid(
                 "client, steps",
                 format!("{total} steps with repetitions, the limit is {STEPS_MAX}"),
             );
@@ -303,7 +307,7 @@ impl Plan {
         Ok(())
     }
 
-    fn check_step(&self, field: &str, step: &Step) -> Checked {
+    fn check_step(&self, field: &str, step: &Step) -> CheckResult {
         let when = &step.when;
         if let Some(members) = &when.member {
             self.check_members(&format!("{field}, member"), members)?;
@@ -315,44 +319,44 @@ impl Plan {
             time(&format!("{field}, timeout_ms"), timeout)?;
         }
         if !(1..=STEPS_MAX).contains(&step.times()) {
-            return wrong(
+            return invalid(
                 format!("{field}, repeat"),
                 format!("1 to {STEPS_MAX}, not {}", step.times()),
             );
         }
         if step.times() > 1 && when.label.is_some() {
-            return wrong(
+            return invalid(
                 format!("{field}, label"),
                 "a repeated step has no single moment to wait for",
             );
         }
         if when.anonymous && (when.session.is_some() || when.use_token_of.is_some()) {
-            return wrong(
+            return invalid(
                 format!("{field}, anonymous"),
                 "a step without a token has no session",
             );
         }
         let is_login = matches!(step.op, Op::Login { .. });
-        for (name, said) in [
+        for (name, is_set) in [
             ("anonymous", when.anonymous),
             ("use_token_of", when.use_token_of.is_some()),
         ] {
-            if is_login && said {
-                return wrong(format!("{field}, {name}"), "a login presents no token");
+            if is_login && is_set {
+                return invalid(format!("{field}, {name}"), "a login presents no token");
             }
         }
         if when.session.is_some() && when.use_token_of.is_some() {
             let problem = "a step presents one token: the session's or that of another login";
-            return wrong(format!("{field}, use_token_of"), problem);
+            return invalid(format!("{field}, use_token_of"), problem);
         }
-        self.check_change(field, &step.op)?;
-        self.check_issue(field, step)?;
+        self.check_target_member(field, &step.op)?;
+        self.check_external_jwt(field, step)?;
         transaction::check(field, &step.op, 1)
     }
 
     /// Checks the member that `op` names. Only a spare can be added or promoted, while any machine can be removed, made
     /// leader or named in an alarm.
-    fn check_change(&self, field: &str, op: &Op) -> Checked {
+    fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let field = format!("{field}, member");
         match op {
             Op::MemberAdd { new, .. } | Op::MemberPromote { new } => self.check_spare(&field, *new),
@@ -364,23 +368,23 @@ impl Plan {
         }
     }
 
-    fn check_spare(&self, field: &str, member: u64) -> Checked {
+    fn check_spare(&self, field: &str, member: u64) -> CheckResult {
         let cluster = &self.cluster;
         if (cluster.members + 1..=cluster.machines()).contains(&member) {
             return Ok(());
         }
-        wrong(
+        invalid(
             field,
             format!("no spare is called {member}: cluster.spares says how many there are"),
         )
     }
 
-    fn check_labels(&self) -> Checked {
+    fn check_labels(&self) -> CheckResult {
         let copied = |client: &&Client| {
             client.copies.is_some() && client.steps.iter().any(|step| step.when.label.is_some())
         };
         if let Some(client) = self.clients.iter().find(copied) {
-            return wrong(
+            return invalid(
                 format!("client \"{}\", copies", client.name),
                 "a step with a label that several clients run has no single moment to wait for",
             );
@@ -392,7 +396,7 @@ impl Plan {
             };
             name(&format!("{field}, label"), label)?;
             if labels.insert(label, step).is_some() {
-                return wrong(
+                return invalid(
                     format!("{field}, label"),
                     format!("two steps are labelled \"{label}\""),
                 );
@@ -412,7 +416,7 @@ impl Plan {
             if let Some(label) = &step.when.use_token_of {
                 let field = format!("{field}, use_token_of");
                 if !known(field.clone(), label)?.gives_token() {
-                    return wrong(field, format!("the step labelled \"{label}\" is no login"));
+                    return invalid(field, format!("the step labelled \"{label}\" is no login"));
                 }
             }
         }
@@ -431,7 +435,7 @@ impl Plan {
 
     /// Checks that every user who logs in is created by some step. Any other login is assumed to be a typo, unless its
     /// step sets `expect`.
-    fn check_users(&self) -> Checked {
+    fn check_users(&self) -> CheckResult {
         let created: BTreeSet<&str> = self
             .steps()
             .filter_map(|(_, step)| match &step.op {
@@ -447,15 +451,15 @@ impl Plan {
                 let problem = format!(
                     "no step creates \"{user}\"; if that is meant, say expect = \"refused\""
                 );
-                return wrong(format!("{field}, user"), problem);
+                return invalid(format!("{field}, user"), problem);
             }
         }
         match &self.liveness {
-            Some(liveness) if !created.contains(liveness.user.as_str()) => wrong(
+            Some(liveness) if !created.contains(liveness.user.as_str()) => invalid(
                 "liveness.user",
                 format!("no step creates \"{}\"", liveness.user),
             ),
-            None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => wrong(
+            None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => invalid(
                 "liveness",
                 "a plan that switches auth on must name a user with role root and its last password, or nobody could \
                  show that the cluster works again",
@@ -464,19 +468,19 @@ impl Plan {
         }
     }
 
-    fn check_fault(&self, field: &str, fault: &Fault) -> Checked {
+    fn check_fault(&self, field: &str, fault: &Fault) -> CheckResult {
         span(&format!("{field}, at_ms"), fault.when.at_ms)?;
         if let Some(duration) = fault.when.for_ms {
             span(&format!("{field}, for_ms"), duration)?;
             if !fault.kind.lasts() {
-                return wrong(
+                return invalid(
                     format!("{field}, for_ms"),
                     "this kind of fault is over at once",
                 );
             }
         }
         if fault.when.wait_for.is_some() && fault.when.wait_for_start.is_some() {
-            return wrong(
+            return invalid(
                 format!("{field}, wait_for"),
                 "wait for the start or for the end of a step, not for both",
             );
@@ -490,13 +494,13 @@ impl Plan {
             | FaultKind::CutPeers { member }
             | FaultKind::Isolate { member } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                versions::fault(field, &fault.kind)
+                versions::check_fault(field, &fault.kind)
             }
             FaultKind::Join { member } => self.check_spare(&format!("{field}, member"), *member),
-            FaultKind::Partition { a, b, .. } => self.check_sides(field, a, b),
+            FaultKind::Partition { a, b, .. } => self.check_groups(field, a, b),
             FaultKind::SlowLink { a, b, ms, .. } => {
                 latency(&format!("{field}, ms"), *ms)?;
-                self.check_sides(field, a, b)
+                self.check_groups(field, a, b)
             }
             FaultKind::Latency { ms } => latency(&format!("{field}, ms"), *ms),
             FaultKind::Messages { fates } => {
@@ -508,7 +512,7 @@ impl Plan {
             FaultKind::Loss { rate: share } => rate(&format!("{field}, rate"), *share, 0.9),
             FaultKind::ClockDrift { member, .. } | FaultKind::ClockJump { member, .. } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                clock::fault(field, &fault.kind)
+                clock::check_fault(field, &fault.kind)
             }
             FaultKind::PowerCut { member, .. }
             | FaultKind::DiskRot { member, .. }
@@ -518,23 +522,23 @@ impl Plan {
             | FaultKind::DiskStall { member }
             | FaultKind::DiskSlow { member, .. } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                disk::fault(field, &fault.kind)
+                disk::check_fault(field, &fault.kind)
             }
             FaultKind::Heal {} => Ok(()),
         }
     }
 
-    fn check_sides(&self, field: &str, a: &[u64], b: &[u64]) -> Checked {
+    fn check_groups(&self, field: &str, a: &[u64], b: &[u64]) -> CheckResult {
         for (name, side) in [("a", a), ("b", b)] {
             let field = format!("{field}, {name}");
             if side.is_empty() {
-                return wrong(field, "each side needs a member");
+                return invalid(field, "each side needs a member");
             }
             side.iter()
                 .try_for_each(|member| self.check_member(&field, *member))?;
         }
         match a.iter().find(|member| b.contains(member)) {
-            Some(both) => wrong(
+            Some(both) => invalid(
                 format!("{field}, b"),
                 format!("member {both} stands on both sides"),
             ),
@@ -543,9 +547,9 @@ impl Plan {
     }
 }
 
-fn planted(field: &str, bug: &str) -> Checked {
+fn check_bug_name(field: &str, bug: &str) -> CheckResult {
     if Bug::named(bug).is_empty() {
-        return wrong(field, no_such_bug(bug));
+        return invalid(field, no_such_bug(bug));
     }
     Ok(())
 }

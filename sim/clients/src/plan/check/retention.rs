@@ -1,6 +1,6 @@
 //! Validates a plan's automatic compaction.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 use gatehouse_judge::record::Retention;
 
@@ -12,15 +12,15 @@ const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {
-    pub(super) fn check_retention(&self) -> Checked {
+    pub(super) fn check_retention(&self) -> CheckResult {
         match self.cluster.retention {
             Some(Retention::TimeMs(ms)) if !TIME_MS.contains(&ms) => {
                 let problem = format!("{} to {} ms, not {ms}", TIME_MS.start(), TIME_MS.end());
-                wrong("cluster.retention.time_ms", problem)
+                invalid("cluster.retention.time_ms", problem)
             }
             Some(Retention::Revisions(count)) if !(1..=REVISIONS_MAX).contains(&count) => {
                 let problem = format!("1 to {REVISIONS_MAX}, not {count}");
-                wrong("cluster.retention.revisions", problem)
+                invalid("cluster.retention.revisions", problem)
             }
             _ => Ok(()),
         }

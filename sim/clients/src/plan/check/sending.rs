@@ -1,6 +1,6 @@
 //! Validates the fields that say how a step is sent: `in_flight`, `resume` and `json`.
 
-use super::{Checked, wrong};
+use super::{CheckResult, invalid};
 use crate::plan::{Client, Step};
 use gatehouse_judge::record::Op;
 
@@ -8,18 +8,18 @@ use gatehouse_judge::record::Op;
 const IN_FLIGHT_MAX: u64 = 1_000;
 
 /// Checks how a step is sent. `client` is `None` for a set-up step.
-pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> Checked {
+pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckResult {
     let when = &step.when;
     if let Some(count) = when.in_flight {
         let field = format!("{field}, in_flight");
         if !(1..=IN_FLIGHT_MAX).contains(&count) {
-            return wrong(field, format!("1 to {IN_FLIGHT_MAX}, not {count}"));
+            return invalid(field, format!("1 to {IN_FLIGHT_MAX}, not {count}"));
         }
         if client.is_none() {
-            return wrong(field, "set-up steps run one after the other");
+            return invalid(field, "set-up steps run one after the other");
         }
         if !step.can_pipeline() {
-            return wrong(
+            return invalid(
                 field,
                 "only calls for keys, `lease-grant`, `lease-keep-alive` and `status` can be sent at once",
             );
@@ -27,23 +27,23 @@ pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> Checke
         if let Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease } = step.op
             && (lease < 0 || lease.checked_add_unsigned(count).is_none())
         {
-            return wrong(
+            return invalid(
                 field,
                 format!("there are no {count} positive lease ids from {lease} on"),
             );
         }
     }
     if when.resume && !matches!(step.op, Op::Watch { .. } | Op::WatchWith { .. }) {
-        return wrong(format!("{field}, resume"), "only a watch can be resumed");
+        return invalid(format!("{field}, resume"), "only a watch can be resumed");
     }
     if when.json && !step.has_json_form() {
-        return wrong(
+        return invalid(
             format!("{field}, json"),
             "only `put`, `get` without `in_parts`, `status` and `member-list` can be sent as JSON",
         );
     }
     if when.json && client.is_some_and(|client| client.certificate.is_some()) {
-        return wrong(
+        return invalid(
             format!("{field}, json"),
             "the JSON gateway refuses a certificate that names a user",
         );

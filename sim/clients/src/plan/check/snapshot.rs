@@ -1,21 +1,21 @@
 //! Validates a plan's log truncation threshold and snapshot part size.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 
 /// Maximum of `cluster.snapshot_part_bytes`. A part must fit in one request to a member.
 const PART_BYTES_MAX: usize = 1 << 20;
 
 impl Plan {
-    pub(super) fn check_snapshots(&self) -> Checked {
+    pub(super) fn check_snapshots(&self) -> CheckResult {
         let cluster = &self.cluster;
         if cluster.snapshot_count == 0 {
-            return wrong("cluster.snapshot_count", "1 at least, not 0");
+            return invalid("cluster.snapshot_count", "1 at least, not 0");
         }
         let bytes = cluster.snapshot_part_bytes;
         if !(1..=PART_BYTES_MAX).contains(&bytes) {
             let problem = format!("1 to {PART_BYTES_MAX}, not {bytes}");
-            return wrong("cluster.snapshot_part_bytes", problem);
+            return invalid("cluster.snapshot_part_bytes", problem);
         }
         Ok(())
     }

@@ -18,13 +18,13 @@ steps = [
 ]
 "#;
 
-fn refusal(text: &str) -> String {
+fn validation_error(text: &str) -> String {
     let plan: Plan = toml::from_str(text).unwrap();
     plan.check().unwrap_err().to_string()
 }
 
 #[test]
-fn a_sound_plan_passes_and_survives_being_written() {
+fn valid_plan_passes_and_round_trips_through_toml() {
     let plan: Plan = toml::from_str(BASE).unwrap();
     plan.check().unwrap();
     assert_eq!(
@@ -35,16 +35,16 @@ fn a_sound_plan_passes_and_survives_being_written() {
 
 /// For each row `(from, to, message)`, replaces `from` with `to` in the base plan and asserts that validation fails
 /// with `message`.
-fn check(rows: &[(&str, &str, &str)]) {
+fn assert_errors(rows: &[(&str, &str, &str)]) {
     for (from, to, message) in rows {
         assert!(BASE.contains(from), "{from}");
-        assert_eq!(refusal(&BASE.replacen(from, to, 1)), *message);
+        assert_eq!(validation_error(&BASE.replacen(from, to, 1)), *message);
     }
 }
 
 #[test]
-fn values_out_of_range_are_refused_by_field() {
-    check(&[
+fn out_of_range_values_are_rejected_with_the_field_name() {
+    assert_errors(&[
         (
             "version = 1",
             "version = 9",
@@ -114,8 +114,8 @@ fn values_out_of_range_are_refused_by_field() {
 }
 
 #[test]
-fn clocks_and_tokens_are_checked() {
-    check(&[
+fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
+    assert_errors(&[
         (
             "members = 3",
             "members = 3\ndrift_ppm = [1, 2, 3, 4]",
@@ -160,8 +160,8 @@ fn clocks_and_tokens_are_checked() {
 }
 
 #[test]
-fn steps_that_nobody_could_run_are_refused() {
-    check(&[
+fn steps_with_invalid_labels_tokens_or_users_are_rejected() {
+    assert_errors(&[
         (
             "wait_for = \"in\"",
             "wait_for = \"out\"",
@@ -236,7 +236,7 @@ fn txn_of(inner: &str) -> String {
 }
 
 #[test]
-fn transactions_nest_and_hold_data_calls_only() {
+fn transactions_that_nest_too_deeply_or_hold_invalid_ops_are_rejected() {
     let put = "do = \"put\", key = \"k\", value = \"v\"";
     let nested = |depth| (1..=depth).fold(put.to_owned(), |inner, _| txn_of(&inner));
     let plan = |step: &str| BASE.replacen(put, step, 1);
@@ -257,12 +257,12 @@ fn transactions_nest_and_hold_data_calls_only() {
         ),
     ];
     for (step, message) in rows {
-        assert_eq!(refusal(&plan(&step)), message);
+        assert_eq!(validation_error(&plan(&step)), message);
     }
 }
 
 #[test]
-fn faults_and_windows_are_checked() {
+fn invalid_faults_and_delay_windows_are_rejected() {
     let rows = [
         (
             "[[window]]\nname = \"commit-to-publish\"\nms = [9, 3]",
@@ -318,12 +318,12 @@ fn faults_and_windows_are_checked() {
         ),
     ];
     for (addition, message) in rows {
-        assert_eq!(refusal(&format!("{BASE}{addition}\n")), message);
+        assert_eq!(validation_error(&format!("{BASE}{addition}\n")), message);
     }
 }
 
 #[test]
-fn faults_of_disks_are_checked() {
+fn invalid_disk_faults_are_rejected() {
     let rows = [
         (
             "[[fault]]\nkind = \"cut-peers\"\nmember = 9",
@@ -367,22 +367,22 @@ fn faults_of_disks_are_checked() {
         ),
     ];
     for (addition, message) in rows {
-        assert_eq!(refusal(&format!("{BASE}{addition}\n")), message);
+        assert_eq!(validation_error(&format!("{BASE}{addition}\n")), message);
     }
 }
 
 #[test]
-fn an_expected_mark_is_a_window_or_a_mark_of_histories() {
+fn expect_marks_accepts_only_known_windows_and_coverage_points() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
-    let message = refusal(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
+    let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
     let start = "expect.marks: there is no \"token-wait\", only password-checked-to-proposed, ";
     assert!(message.starts_with(start), "{message}");
     assert!(message.contains("token-waited, "), "{message}");
 }
 
 #[test]
-fn the_judge_is_told_of_the_worst_clock() {
+fn token_rules_report_the_largest_clock_drift_in_the_plan() {
     let drift = |text: &str| {
         let plan: Plan = toml::from_str(text).unwrap();
         plan.check().unwrap();
@@ -391,12 +391,13 @@ fn the_judge_is_told_of_the_worst_clock() {
     assert_eq!(drift(BASE), 0);
     let drifting = BASE.replacen("members = 3", "members = 3\ndrift_ppm = [7, -9]", 1);
     assert_eq!(drift(&drifting), 9);
-    let struck = "[[fault]]\nkind = \"clock-drift\"\nmember = \"leader\"\nppm = -50\nfor_ms = 10\n";
-    assert_eq!(drift(&format!("{drifting}{struck}")), 50);
+    let drift_fault =
+        "[[fault]]\nkind = \"clock-drift\"\nmember = \"leader\"\nppm = -50\nfor_ms = 10\n";
+    assert_eq!(drift(&format!("{drifting}{drift_fault}")), 50);
 }
 
 #[test]
-fn a_parse_error_names_line_column_and_field() {
+fn parse_error_names_line_column_and_field() {
     let text = BASE.replacen("repeat = 3", "repaet = 3", 1);
     let error = toml::from_str::<Plan>(&text).unwrap_err().to_string();
     assert!(error.contains("line 12, column"), "{error}");
@@ -404,8 +405,8 @@ fn a_parse_error_names_line_column_and_field() {
 }
 
 #[test]
-fn clocks_tokens_copies_and_shown_bugs_are_checked() {
-    check(&[
+fn invalid_drifts_token_limits_copies_and_bug_names_are_rejected() {
+    assert_errors(&[
         (
             "members = 3",
             "members = 3\ndrift_ppm = [0, 0, 0, 1]",
@@ -462,7 +463,7 @@ fn clocks_tokens_copies_and_shown_bugs_are_checked() {
 }
 
 #[test]
-fn copies_have_names_of_their_own() {
+fn client_copies_get_numbered_names() {
     let text = BASE.replacen(", label = \"in\"", "", 1);
     let text = text.replacen(", wait_for = \"in\"", "", 1);
     let text = text.replacen("name = \"alice\"", "name = \"alice\"\ncopies = 2", 1);
@@ -475,10 +476,10 @@ fn copies_have_names_of_their_own() {
 }
 
 #[test]
-fn signed_tokens_are_checked() {
+fn invalid_jwt_settings_are_rejected() {
     let with = |signed: &str| {
         let signed = format!("members = 3\nsigned_tokens = {signed}");
-        refusal(&BASE.replacen("members = 3", &signed, 1))
+        validation_error(&BASE.replacen("members = 3", &signed, 1))
     };
     let field = "cluster.signed_tokens";
     assert!(
@@ -496,7 +497,7 @@ fn signed_tokens_are_checked() {
         with("{ verify_only = [4] }"),
         format!("{field}.verify_only: members are numbered 1 to 3, there is no 4")
     );
-    check(&[(
+    assert_errors(&[(
         "repeat = 3",
         "issue = { user = \"root\" }",
         "client \"alice\", step 2, issue: only auth-status tells the auth revision",
@@ -506,13 +507,13 @@ fn signed_tokens_are_checked() {
         "{ do = \"auth-status\", issue = { user = \"root\" },",
         1,
     );
-    let refused = "client \"alice\", step 2, issue: the cluster has no signed tokens";
-    assert_eq!(refusal(&unsigned), refused);
+    let expected = "client \"alice\", step 2, issue: the cluster has no signed tokens";
+    assert_eq!(validation_error(&unsigned), expected);
 }
 
 #[test]
-fn certificates_are_checked() {
-    check(&[(
+fn client_certificate_requires_tls_and_a_known_cn() {
+    assert_errors(&[(
         "member = [1, 2]",
         "certificate = \"alice\"",
         "client \"alice\", certificate: the cluster does not speak TLS",
@@ -520,7 +521,7 @@ fn certificates_are_checked() {
     let secured = BASE.replacen("members = 3", "members = 3\ntls = true", 1);
     let unknown = secured.replacen("member = [1, 2]", "certificate = \"mallory\"", 1);
     assert_eq!(
-        refusal(&unknown),
+        validation_error(&unknown),
         "client \"alice\", certificate: there is none for \"mallory\", only for root, alice, bob, nobody"
     );
 }

@@ -5,7 +5,7 @@
 //! - lease ID 0, for which the server would choose the ID;
 //! - watches on empty ranges.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use gatehouse_judge::Span;
 use gatehouse_judge::record::Op;
 
@@ -20,11 +20,11 @@ const WATCH_MS_MAX: u64 = 3_600_000;
 
 /// Checks `op` if it is a transaction, a read, a watch or a call that needs a lease ID. `depth` is the nesting depth of
 /// `op`, starting at 1.
-pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
+pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0
     {
-        return wrong(field, "a revision is not negative");
+        return invalid(field, "a revision is not negative");
     }
     if let Op::LeaseGrant { lease: 0, .. }
     | Op::Lock { lease: 0, .. }
@@ -33,10 +33,10 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     | Op::Proclaim { lease: 0, .. }
     | Op::Resign { lease: 0, .. } = op
     {
-        return wrong(format!("{field}, lease"), "any number but 0");
+        return invalid(format!("{field}, lease"), "any number but 0");
     }
     if let Op::Watch { .. } | Op::WatchWith { .. } = op {
-        return watch(field, op);
+        return check_watch(field, op);
     }
     let Op::Txn {
         compare,
@@ -48,24 +48,24 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     };
     if depth > TXN_DEPTH_MAX {
         let problem = format!("transactions nest at most {TXN_DEPTH_MAX} deep");
-        return wrong(field, problem);
+        return invalid(field, problem);
     }
     if compare.len() > TXN_OPS_MAX {
         let problem = format!("at most {TXN_OPS_MAX} comparisons");
-        return wrong(format!("{field}, compare"), problem);
+        return invalid(format!("{field}, compare"), problem);
     }
     for (name, branch) in [("success", success), ("failure", failure)] {
         let branch_field = format!("{field}, {name}");
         if branch.len() > TXN_OPS_MAX {
             let problem = format!("at most {TXN_OPS_MAX} operations in a branch");
-            return wrong(branch_field, problem);
+            return invalid(branch_field, problem);
         }
         for op in branch {
             if let Op::Get { in_parts: true, .. } = op {
-                return wrong(branch_field, "a transaction has one answer, without parts");
+                return invalid(branch_field, "a transaction has one answer, without parts");
             }
             if !op.is_data() {
-                return wrong(
+                return invalid(
                     branch_field,
                     "a transaction holds put, get, delete and txn only",
                 );
@@ -76,7 +76,7 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     Ok(())
 }
 
-fn watch(field: &str, op: &Op) -> Checked {
+fn check_watch(field: &str, op: &Op) -> CheckResult {
     let (Op::Watch {
         key,
         range_end,
@@ -94,20 +94,20 @@ fn watch(field: &str, op: &Op) -> Checked {
         return Ok(());
     };
     if key.is_empty() || Span::new(key, range_end).is_empty() {
-        return wrong(
+        return invalid(
             format!("{field}, key"),
             "a watch needs a range that holds keys",
         );
     }
     if *start_revision < 0 {
-        return wrong(
+        return invalid(
             format!("{field}, start_revision"),
             "a revision is not negative",
         );
     }
     if !(1..=WATCH_MS_MAX).contains(for_ms) {
         let problem = format!("1 to {WATCH_MS_MAX}, not {for_ms}");
-        return wrong(format!("{field}, for_ms"), problem);
+        return invalid(format!("{field}, for_ms"), problem);
     }
     Ok(())
 }

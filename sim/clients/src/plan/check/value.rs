@@ -17,18 +17,18 @@ pub struct PlanError {
     pub problem: String,
 }
 
-pub(super) type Checked = Result<(), PlanError>;
+pub(super) type CheckResult = Result<(), PlanError>;
 
-pub(super) fn wrong(field: impl Into<String>, problem: impl Into<String>) -> Checked {
+pub(super) fn invalid(field: impl Into<String>, problem: impl Into<String>) -> CheckResult {
     Err(PlanError {
         field: field.into(),
         problem: problem.into(),
     })
 }
 
-pub(super) fn name(field: &str, text: &str) -> Checked {
+pub(super) fn name(field: &str, text: &str) -> CheckResult {
     if text.is_empty() || text.len() > NAME_BYTES_MAX {
-        return wrong(
+        return invalid(
             field,
             format!("1 to {NAME_BYTES_MAX} bytes, not {}", text.len()),
         );
@@ -36,22 +36,22 @@ pub(super) fn name(field: &str, text: &str) -> Checked {
     Ok(())
 }
 
-pub(super) fn time(field: &str, ms: u64) -> Checked {
+pub(super) fn time(field: &str, ms: u64) -> CheckResult {
     if ms == 0 || ms > TIME_MS_MAX {
-        return wrong(field, format!("1 to {TIME_MS_MAX} ms, not {ms}"));
+        return invalid(field, format!("1 to {TIME_MS_MAX} ms, not {ms}"));
     }
     Ok(())
 }
 
-pub(super) fn span(field: &str, span: Span) -> Checked {
+pub(super) fn span(field: &str, span: Span) -> CheckResult {
     if span.low > span.high {
-        return wrong(
+        return invalid(
             field,
             format!("[{}, {}] has its lowest number last", span.low, span.high),
         );
     }
     if span.high > TIME_MS_MAX {
-        return wrong(
+        return invalid(
             field,
             format!("at most {TIME_MS_MAX} ms, not {}", span.high),
         );
@@ -59,18 +59,18 @@ pub(super) fn span(field: &str, span: Span) -> Checked {
     Ok(())
 }
 
-pub(super) fn latency(field: &str, ms: Span) -> Checked {
+pub(super) fn latency(field: &str, ms: Span) -> CheckResult {
     span(field, ms)?;
     if ms.high == 0 || ms.high > 60_000 {
-        return wrong(field, format!("1 to 60000 ms, not {}", ms.high));
+        return invalid(field, format!("1 to 60000 ms, not {}", ms.high));
     }
     Ok(())
 }
 
-pub(super) fn rate(field: &str, share: f64, most: f64) -> Checked {
-    if (0.0..=most).contains(&share) {
+pub(super) fn rate(field: &str, share: f64, max: f64) -> CheckResult {
+    if (0.0..=max).contains(&share) {
         Ok(())
     } else {
-        wrong(field, format!("0 to {most}, not {share}"))
+        invalid(field, format!("0 to {max}, not {share}"))
     }
 }

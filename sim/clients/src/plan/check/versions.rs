@@ -1,42 +1,45 @@
 //! Validates the server versions that a plan gives its members.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// The server versions that simulated members can run.
-const KNOWN: [Version; 4] = [Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4];
+const KNOWN_VERSIONS: [Version; 4] = [Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4];
 
 impl Plan {
     /// Checks `cluster.versions`, the initial version of each member.
-    pub(super) fn check_versions(&self) -> Checked {
+    pub(super) fn check_versions(&self) -> CheckResult {
         let versions = &self.cluster.versions;
         let field = "cluster.versions";
         if versions.len() as u64 > self.cluster.members {
-            let (named, members) = (versions.len(), self.cluster.members);
-            return wrong(field, format!("{named} versions for {members} members"));
+            let (listed, members) = (versions.len(), self.cluster.members);
+            return invalid(field, format!("{listed} versions for {members} members"));
         }
         versions
             .iter()
-            .try_for_each(|version| known(field, version))
+            .try_for_each(|version| check_version(field, version))
     }
 }
 
 /// Checks the version of a `restart` fault. Accepts all other kinds of faults.
-pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
+pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::Restart {
             version: Some(version),
             ..
-        } => known(&format!("{field}, version"), version),
+        } => check_version(&format!("{field}, version"), version),
         _ => Ok(()),
     }
 }
 
-fn known(field: &str, text: &str) -> Checked {
-    if text.parse().is_ok_and(|version| KNOWN.contains(&version)) {
+fn check_version(field: &str, text: &str) -> CheckResult {
+    if text
+        .parse()
+        .is_ok_and(|version| KNOWN_VERSIONS.contains(&version))
+    {
         return Ok(());
     }
-    let names = KNOWN.map(|version| version.to_string()).join(", ");
-    wrong(field, format!("members can have {names}, not \"{text}\""))
+    let names = KNOWN_VERSIONS.map(|version| version.to_string()).join(", ");
+    invalid(field, format!("members can have {names}, not \"{text}\""))
 }

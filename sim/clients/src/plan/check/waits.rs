@@ -1,24 +1,24 @@
 //! Rejects plans whose steps deadlock by waiting for each other's labels.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::{Client, Plan, Step};
 use std::collections::BTreeSet;
 
 impl Plan {
     /// Checks for a deadlock by stepping through the clients without making their calls.
-    pub(super) fn check_waits(&self) -> Checked {
+    pub(super) fn check_waits(&self) -> CheckResult {
         let mut done: BTreeSet<&str> = self
             .setup
             .iter()
             .filter_map(|step| step.when.label.as_deref())
             .collect();
-        let mut at: Vec<(&Client, &[Step])> = self
+        let mut remaining: Vec<(&Client, &[Step])> = self
             .clients
             .iter()
             .map(|client| (client, client.steps.as_slice()))
             .collect();
-        match advance(&mut at, &mut done) {
-            Some((field, label)) => wrong(
+        match advance(&mut remaining, &mut done) {
+            Some((field, label)) => invalid(
                 field,
                 format!("\"{label}\" never comes: steps wait for each other and none can go on"),
             ),

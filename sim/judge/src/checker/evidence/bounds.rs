@@ -2,16 +2,16 @@
 //! calls' log positions agree with the order in which they were sent and returned.
 
 use super::describe;
-use super::log::Log;
-use super::run::{Call, Run};
+use super::log::AgreedLog;
+use super::run::{ClientCall, RunCalls};
 use crate::checker::findings::Findings;
-use crate::numbered::Numbered;
+use crate::dense_map::DenseMap;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
 /// Bounds on the log indices whose state a call may have seen.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Window {
+pub(crate) struct IndexWindow {
     /// Highest log position of any call that returned before this call was sent. A linearizable call must not use an
     /// earlier state.
     pub(crate) low: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Window {
 
 /// A read that was ordered before a call which had returned before the read was sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Late {
+pub(crate) struct OutdatedRead {
     /// Number of the call that the read should have seen.
     pub(crate) unseen: u64,
     /// Index of the view that served the read.
@@ -36,24 +36,24 @@ pub(crate) struct Late {
 
 /// The index window of every call, and the reads that fall below theirs.
 #[derive(Debug, Default)]
-pub(crate) struct Bounds {
-    windows: Numbered<Window>,
+pub(crate) struct RealTimeBounds {
+    windows: DenseMap<IndexWindow>,
     /// Linearizable reads from an outdated view, by call. The replay determines which property each violates.
-    pub(crate) late_reads: BTreeMap<u64, Late>,
+    pub(crate) outdated_reads: BTreeMap<u64, OutdatedRead>,
 }
 
 /// A call's position in the linearization order: the entry at `index`, or a read of the state just after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct LogPosition {
     pub(crate) index: u64,
     after: bool,
 }
 
 /// Running maxima while the events are scanned for real-time bounds.
 #[derive(Default)]
-struct Progress {
+struct SweepState {
     /// Highest log position of any call that has returned, and that call's number.
-    answered: Option<(Place, u64)>,
+    answered: Option<(LogPosition, u64)>,
     /// Highest index that any member has applied.
     applied: u64,
     /// Applied index of each member.
@@ -64,20 +64,20 @@ struct Progress {
     joined_at: BTreeMap<u64, u64>,
 }
 
-impl Bounds {
+impl RealTimeBounds {
     /// Computes every call's window, and reports entries that contradict real-time order.
     pub(crate) fn sweep(
         history: &History,
-        run: &Run<'_>,
-        log: &Log<'_>,
+        run: &RunCalls<'_>,
+        log: &AgreedLog<'_>,
         findings: &mut Findings,
-    ) -> Bounds {
-        let mut bounds = Bounds::default();
-        let mut progress = Progress::default();
+    ) -> RealTimeBounds {
+        let mut bounds = RealTimeBounds::default();
+        let mut progress = SweepState::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
-                    bounds.open(run.call(*call), log, &progress, findings);
+                    bounds.on_invoke(run.call(*call), log, &progress, findings);
                 }
                 What::Return { call, .. } => {
                     if let Some(window) = bounds.windows.get_mut(call) {
@@ -86,7 +86,7 @@ impl Bounds {
                         let joined_at = progress.joined_at.get(&run.call(*call).member);
                         window.floor = window.floor.max(joined_at.copied().unwrap_or(0));
                     }
-                    progress.end(run.call(*call), log);
+                    progress.on_return(run.call(*call), log);
                 }
                 What::Applied(applied) => {
                     progress.applied = progress.applied.max(applied.index);
@@ -110,74 +110,78 @@ impl Bounds {
     }
 
     /// Returns the index window of a call.
-    pub(crate) fn window(&self, call: u64) -> Window {
+    pub(crate) fn window(&self, call: u64) -> IndexWindow {
         self.windows.get(&call).copied().unwrap_or_default()
     }
 
-    fn open(
+    fn on_invoke(
         &mut self,
-        call: &Call<'_>,
-        log: &Log<'_>,
-        progress: &Progress,
+        call: &ClientCall<'_>,
+        log: &AgreedLog<'_>,
+        progress: &SweepState,
         findings: &mut Findings,
     ) {
         let low = progress.acknowledged();
         let own = progress.applied_by.get(&call.member).copied().unwrap_or(0);
-        let window = Window {
+        let window = IndexWindow {
             low,
             local_low: low.min(own),
             floor: progress.served_by.get(&call.member).copied().unwrap_or(0),
             high: low,
         };
         self.windows.insert(call.number, window);
-        let (Some(place), Some((seen, unseen))) = (place(call, log), progress.answered) else {
+        let (Some(position), Some((seen, unseen))) = (log_position(call, log), progress.answered)
+        else {
             return;
         };
-        if place >= seen {
+        if position >= seen {
             return;
         }
-        if place.after {
-            let index = place.index;
-            self.late_reads.insert(call.number, Late { unseen, index });
+        if position.after {
+            let index = position.index;
+            self.outdated_reads
+                .insert(call.number, OutdatedRead { unseen, index });
             return;
         }
-        let event = log.entry(place.index).map_or(0, |entry| entry.seen.event);
+        let event = log
+            .entry(position.index)
+            .map_or(0, |entry| entry.first_applied.event);
         let sentence = format!(
             "{} took effect at index {}, although call {unseen}, which stands at index {}, had been answered before \
              it was sent",
             describe::call(call),
-            place.index,
+            position.index,
             seen.index,
         );
         findings.violation(event, "LIN", &sentence, vec![call.number, unseen]);
     }
 }
 
-impl Progress {
+impl SweepState {
     /// Returns the highest log index of any call that has returned.
     fn acknowledged(&self) -> u64 {
-        self.answered.map_or(0, |(place, _)| place.index)
+        self.answered.map_or(0, |(position, _)| position.index)
     }
 
-    fn end(&mut self, call: &Call<'_>, log: &Log<'_>) {
-        if call.answer().is_none() {
+    fn on_return(&mut self, call: &ClientCall<'_>, log: &AgreedLog<'_>) {
+        if call.known_outcome().is_none() {
             return;
         }
         let last = self.served_by.entry(call.member).or_default();
         *last = revealed_index(call, log).max(*last);
-        let place = place(call, log).map(|place| (place, call.number));
+        let position = log_position(call, log).map(|position| (position, call.number));
         // For equal positions, keep the call that returned first. It makes the clearer counterexample.
-        if place.map(|(place, _)| place) > self.answered.map(|(place, _)| place) {
-            self.answered = place;
+        if position.map(|(position, _)| position) > self.answered.map(|(position, _)| position) {
+            self.answered = position;
         }
     }
 }
 
 /// Returns the highest index whose state a response revealed: that of the call's view, its log entry or its last watch
 /// event.
-fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
+fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
-    let last_event = match call.answer() {
+    let last_event = match call.known_outcome() {
         Some((_, Outcome::Ok(reply))) => reply
             .watched
             .as_ref()
@@ -188,18 +192,18 @@ fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
         Some(event) => log
             .entries()
             .find(|entry| entry.applied.kv_revision >= event.revision),
-        None => log.decisive(call.number),
+        None => log.deciding_entry(call.number),
     };
     view.max(entry.map(|entry| entry.applied.index))
         .unwrap_or(0)
 }
 
 /// Returns the call's log position, or `None` if it has none or need not be linearizable.
-pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
-    if let Some(entry) = log.decisive(call.number) {
+pub(crate) fn log_position(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> Option<LogPosition> {
+    if let Some(entry) = log.deciding_entry(call.number) {
         let is_login = matches!(call.op, Op::Login { .. });
         let index = entry.applied.index;
-        return (!is_login || entry.is_ok()).then_some(Place {
+        return (!is_login || entry.is_ok()).then_some(LogPosition {
             index,
             after: false,
         });
@@ -214,5 +218,5 @@ pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
             .is_some_and(|entry| entry.applied.auth_enabled),
         _ => call.is_serializable(),
     };
-    (call.tells_of_state() && !is_local).then_some(Place { index, after: true })
+    (call.reveals_state() && !is_local).then_some(LogPosition { index, after: true })
 }

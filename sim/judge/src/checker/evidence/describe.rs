@@ -1,27 +1,27 @@
 //! Formats calls and times for violation messages.
 
-use super::run::{Call, Moment, Run};
+use super::run::{ClientCall, EventPosition, RunCalls};
 use crate::record::{Op, Outcome};
 use crate::words;
 
 /// The way in which a member mishandled a call. It selects the headline of the violation message.
 #[derive(Clone, Copy)]
-pub(crate) enum Mistake {
+pub(crate) enum ViolationKind {
     Allowed,
     Refused,
     AcceptedToken,
     RejectedToken,
-    Outdated,
-    Answer,
+    OutdatedState,
+    WrongResponse,
 }
 
 /// Formats the headline of a violation, without indices or call numbers: `n3 rejected alice's valid token`.
-fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
+fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: ViolationKind) -> String {
     let user = match call.op {
         Op::Login { user, .. } => user,
         _ => run.user_of(call),
     };
-    let whose = match user {
+    let possessive = match user {
         "" => "an anonymous client's".to_owned(),
         user => format!("{}'s", user.escape_debug()),
     };
@@ -29,23 +29,31 @@ fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
         call.member,
         words::op_name(call.op).trim_end_matches("-with"),
     );
-    match mistake {
-        Mistake::Allowed => format!("n{member} wrongly allowed {whose} {kind}"),
-        Mistake::Refused => format!("n{member} wrongly refused {whose} {kind}"),
-        Mistake::AcceptedToken => format!("n{member} accepted {whose} invalid token"),
-        Mistake::RejectedToken => format!("n{member} rejected {whose} valid token"),
-        Mistake::Outdated => format!("n{member} answered {whose} {kind} from an outdated state"),
-        Mistake::Answer => format!("n{member} gave a wrong answer to {whose} {kind}"),
+    match violation_kind {
+        ViolationKind::Allowed => format!("n{member} wrongly allowed {possessive} {kind}"),
+        ViolationKind::Refused => format!("n{member} wrongly refused {possessive} {kind}"),
+        ViolationKind::AcceptedToken => format!("n{member} accepted {possessive} invalid token"),
+        ViolationKind::RejectedToken => format!("n{member} rejected {possessive} valid token"),
+        ViolationKind::OutdatedState => {
+            format!("n{member} answered {possessive} {kind} from an outdated state")
+        }
+        ViolationKind::WrongResponse => {
+            format!("n{member} gave a wrong answer to {possessive} {kind}")
+        }
     }
 }
 
 /// Formats the start of a violation message: the headline, a colon and the affected call.
-pub(crate) fn wronged(run: &Run<'_>, wronged: &Call<'_>, how: Mistake) -> String {
-    format!("{}: {}", mistake(run, wronged, how), call(wronged))
+pub(crate) fn headline_with_call(
+    run: &RunCalls<'_>,
+    affected: &ClientCall<'_>,
+    kind: ViolationKind,
+) -> String {
+    format!("{}: {}", headline(run, affected, kind), call(affected))
 }
 
 /// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
-pub(crate) fn call(call: &Call<'_>) -> String {
+pub(crate) fn call(call: &ClientCall<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",
         call.number,
@@ -57,7 +65,7 @@ pub(crate) fn call(call: &Call<'_>) -> String {
 }
 
 /// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
-pub(crate) fn call_with_end(ended: &Call<'_>) -> String {
+pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
     let end = match ended.returned {
         Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
         Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
@@ -69,6 +77,6 @@ pub(crate) fn call_with_end(ended: &Call<'_>) -> String {
 }
 
 /// Formats the time of an event: `6.120 s`.
-pub(crate) fn time(moment: Moment) -> String {
+pub(crate) fn time(moment: EventPosition) -> String {
     words::seconds(moment.at_us)
 }

@@ -4,9 +4,9 @@
 //! entry that a member skips or applies twice violates P11.
 
 use super::describe;
-use super::run::{Moment, Run};
+use super::run::{EventPosition, RunCalls};
 use crate::checker::findings::Findings;
-use crate::numbered::Numbered;
+use crate::dense_map::DenseMap;
 use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// checkpoints, a joined member's attributes, automatic compactions and the cluster version.
 ///
 /// v2 requests are listed too, because they do not affect the v3 state and are checked separately.
-pub(crate) const OWN_KINDS: [&str; 8] = [
+pub(crate) const INTERNAL_KINDS: [&str; 8] = [
     "token-refresh",
     "token-expire",
     "lease-expire",
@@ -28,16 +28,16 @@ pub(crate) const OWN_KINDS: [&str; 8] = [
 
 /// One entry of the agreed log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry<'h> {
+pub(crate) struct AgreedEntry<'h> {
     /// Record of the first member that applied the entry.
     pub(crate) applied: &'h Applied,
     /// Event at which the entry was first applied.
-    pub(crate) seen: Moment,
+    pub(crate) first_applied: EventPosition,
     /// The call that proposed the entry, or `None` for raft's entries and the cluster's internal ones.
     pub(crate) call: Option<u64>,
 }
 
-impl Entry<'_> {
+impl AgreedEntry<'_> {
     /// Whether the entry was accepted and took effect.
     pub(crate) fn is_ok(&self) -> bool {
         self.applied.decision == "ok"
@@ -46,64 +46,68 @@ impl Entry<'_> {
 
 /// The raft log as reconstructed from the records of all members.
 #[derive(Debug, Default)]
-pub(crate) struct Log<'h> {
-    entries: Numbered<Entry<'h>>,
+pub(crate) struct AgreedLog<'h> {
+    entries: DenseMap<AgreedEntry<'h>>,
     /// Index of the initial, empty state. The first entry follows it.
     pub(crate) base: u64,
     /// Last index up to which the log has no gaps and all members agree.
     pub(crate) end: u64,
     /// Index of each call's first entry.
-    by_call: Numbered<u64>,
+    by_call: DenseMap<u64>,
     /// Indices of all entries of each call that has more than one.
     repeated: BTreeMap<u64, Vec<u64>>,
 }
 
-impl<'h> Log<'h> {
+impl<'h> AgreedLog<'h> {
     /// Merges the members' records, and reports disagreements, gaps and duplicates.
-    pub(crate) fn agree(history: &'h History, run: &Run<'h>, findings: &mut Findings) -> Log<'h> {
-        let mut log = Log {
+    pub(crate) fn merge(
+        history: &'h History,
+        run: &RunCalls<'h>,
+        findings: &mut Findings,
+    ) -> AgreedLog<'h> {
+        let mut log = AgreedLog {
             end: u64::MAX,
-            ..Log::default()
+            ..AgreedLog::default()
         };
-        let mut members = Members::default();
+        let mut members = MemberProgress::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
-            let seen = Moment {
+            let position = EventPosition {
                 event,
                 at_us: *at_us,
             };
             match what {
                 What::Applied(applied) => {
-                    members.apply(seen, applied, findings);
-                    log.add(seen, applied, run, findings);
+                    members.apply(position, applied, findings);
+                    log.add(position, applied, run, findings);
                 }
-                What::Installed(installed) => members.install(seen, installed, findings),
+                What::Installed(installed) => members.install(position, installed, findings),
                 What::Started { member, index } => members.start(*member, *index),
                 What::Served {
                     member,
                     call,
                     index,
-                } => members.serve(seen, *member, *call, *index, findings),
+                } => members.serve(position, *member, *call, *index, findings),
                 _ => {}
             }
         }
-        log.close(members.first_start.unwrap_or(0), findings);
-        log.check_once(run, findings);
+        log.find_extent(members.first_start.unwrap_or(0), findings);
+        log.check_at_most_once(run, findings);
         log
     }
 
     /// Returns the entry at `index`, even if it lies beyond the agreed part.
-    pub(crate) fn entry(&self, index: u64) -> Option<&Entry<'h>> {
+    pub(crate) fn entry(&self, index: u64) -> Option<&AgreedEntry<'h>> {
         self.entries.get(&index)
     }
 
     /// Returns all entries in order, including those beyond the agreed part.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry<'h>> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &AgreedEntry<'h>> {
         self.entries.values()
     }
 
     /// Returns the entry that decided a call: the accepted one, or else the last rejected one. An entry that made a
     /// login retry does not count.
-    pub(crate) fn decisive(&self, call: u64) -> Option<&Entry<'h>> {
+    pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
             Some(indices) => indices,
@@ -115,7 +119,13 @@ impl<'h> Log<'h> {
         accepted.or_else(|| decided.next_back())
     }
 
-    fn add(&mut self, seen: Moment, applied: &'h Applied, run: &Run<'h>, findings: &mut Findings) {
+    fn add(
+        &mut self,
+        position: EventPosition,
+        applied: &'h Applied,
+        run: &RunCalls<'h>,
+        findings: &mut Findings,
+    ) {
         if let Some(first) = self.entries.get(&applied.index) {
             if let Some(difference) = difference(first.applied, applied) {
                 let (one, other) = (first.applied.member, applied.member);
@@ -126,26 +136,26 @@ impl<'h> Log<'h> {
                 });
                 let sentence =
                     format!("n{one} and n{other} differ at index {index}{of}: {difference}");
-                findings.violation(seen.event, "P9", &sentence, calls);
+                findings.violation(position.event, "P9", &sentence, calls);
                 self.end = self.end.min(index.saturating_sub(1));
             }
             return;
         }
-        let call = self.join(seen, applied, run, findings);
+        let call = self.match_call(position, applied, run, findings);
         if let Some(call) = call {
-            self.note_entry(call, applied.index);
+            self.index_by_call(call, applied.index);
         }
         self.entries.insert(
             applied.index,
-            Entry {
+            AgreedEntry {
                 applied,
-                seen,
+                first_applied: position,
                 call,
             },
         );
     }
 
-    fn note_entry(&mut self, call: u64, index: u64) {
+    fn index_by_call(&mut self, call: u64, index: u64) {
         if let Some(first) = self.by_call.get(&call) {
             let indices = self.repeated.entry(call).or_insert_with(|| vec![*first]);
             indices.push(index);
@@ -155,11 +165,11 @@ impl<'h> Log<'h> {
     }
 
     /// Returns the call that proposed an entry. An entry that matches no proposal ends the agreed log.
-    fn join(
+    fn match_call(
         &mut self,
-        seen: Moment,
+        position: EventPosition,
         applied: &Applied,
-        run: &Run<'h>,
+        run: &RunCalls<'h>,
         findings: &mut Findings,
     ) -> Option<u64> {
         let Applied {
@@ -168,15 +178,15 @@ impl<'h> Log<'h> {
             kind,
             ..
         } = applied;
-        if (*request_id == 0 && kind.is_empty()) || OWN_KINDS.contains(&kind.as_str()) {
+        if (*request_id == 0 && kind.is_empty()) || INTERNAL_KINDS.contains(&kind.as_str()) {
             return None;
         }
         let proposal = run.proposals.get(request_id);
-        let doubt = match proposal {
+        let problem = match proposal {
             None => Some(format!(
                 "the `{kind}` entry at index {index} belongs to no call that was proposed"
             )),
-            Some((call, proposed)) if seen < *proposed => Some(format!(
+            Some((call, proposed)) if position < *proposed => Some(format!(
                 "call {call} is applied at index {index} before it is proposed"
             )),
             Some((call, _)) if !has_kind(run.call(*call).op, kind) => Some(format!(
@@ -185,40 +195,40 @@ impl<'h> Log<'h> {
             )),
             Some(_) => None,
         };
-        if let Some(doubt) = doubt {
-            findings.doubt(seen.event, doubt, Vec::new());
+        if let Some(problem) = problem {
+            findings.undecided(position.event, problem, Vec::new());
             self.end = self.end.min(index.saturating_sub(1));
         }
         proposal.map(|(call, _)| *call)
     }
 
     /// Sets `base`, and lowers `end` to just before the first gap or decreasing term.
-    fn close(&mut self, first_start: u64, findings: &mut Findings) {
+    fn find_extent(&mut self, first_start: u64, findings: &mut Findings) {
         self.base = first_start;
-        let mut whole = self.base;
+        let mut contiguous = self.base;
         let mut last_term = 0;
         for (index, entry) in self.entries.iter() {
             if entry.applied.term < last_term {
                 let term = entry.applied.term;
-                let doubt =
+                let problem =
                     format!("index {index} is of term {term}, after one of term {last_term}");
-                findings.doubt(entry.seen.event, doubt, Vec::new());
+                findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
             last_term = entry.applied.term;
-            let missing = whole.saturating_add(1);
+            let missing = contiguous.saturating_add(1);
             if index > missing {
-                let doubt = format!("no member's record of index {missing} is in the history");
-                findings.doubt(entry.seen.event, doubt, Vec::new());
+                let problem = format!("no member's record of index {missing} is in the history");
+                findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
-            whole = whole.max(index);
+            contiguous = contiguous.max(index);
         }
-        self.end = self.end.min(whole);
+        self.end = self.end.min(contiguous);
     }
 
     /// Checks that each call takes effect at most once, even under different request ids.
-    fn check_once(&self, run: &Run<'_>, findings: &mut Findings) {
+    fn check_at_most_once(&self, run: &RunCalls<'_>, findings: &mut Findings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
             let mut effects = entries.filter(|entry| entry.is_ok());
@@ -229,7 +239,7 @@ impl<'h> Log<'h> {
                     first.applied.index,
                     second.applied.index
                 );
-                findings.violation(second.seen.event, "P11", &sentence, vec![*call]);
+                findings.violation(second.first_applied.event, "P11", &sentence, vec![*call]);
             }
         }
     }
@@ -237,20 +247,20 @@ impl<'h> Log<'h> {
 
 /// Tracks each member's applied index, to check that it applies entries in sequence.
 #[derive(Debug, Default)]
-struct Members {
+struct MemberProgress {
     applied: BTreeMap<u64, u64>,
     /// Lowest index that a member had on disk when it first started.
     first_start: Option<u64>,
 }
 
-impl Members {
+impl MemberProgress {
     fn start(&mut self, member: u64, index: u64) {
         if self.applied.insert(member, index).is_none() {
             self.first_start = Some(self.first_start.map_or(index, |first| first.min(index)));
         }
     }
 
-    fn apply(&mut self, seen: Moment, applied: &Applied, findings: &mut Findings) {
+    fn apply(&mut self, position: EventPosition, applied: &Applied, findings: &mut Findings) {
         let Applied { member, index, .. } = applied;
         let Some(last) = self.applied.insert(*member, *index) else {
             return;
@@ -265,28 +275,35 @@ impl Members {
         } else {
             format!("n{member} applied index {index} again after index {last}, without a restart")
         };
-        findings.violation(seen.event, "P11", &sentence, Vec::new());
+        findings.violation(position.event, "P11", &sentence, Vec::new());
     }
 
     /// Records an installed snapshot. It may skip entries, but must advance the applied index.
-    fn install(&mut self, seen: Moment, installed: &Installed, findings: &mut Findings) {
+    fn install(&mut self, position: EventPosition, installed: &Installed, findings: &mut Findings) {
         let Installed { member, index, .. } = installed;
         let last = self.applied.insert(*member, *index);
         if let Some(last) = last.filter(|last| last >= index) {
             let sentence = format!(
                 "n{member} installed a snapshot of index {index} over the state of index {last}"
             );
-            findings.violation(seen.event, "P11", &sentence, Vec::new());
+            findings.violation(position.event, "P11", &sentence, Vec::new());
         }
     }
 
-    fn serve(&self, seen: Moment, member: u64, call: u64, index: u64, findings: &mut Findings) {
+    fn serve(
+        &self,
+        position: EventPosition,
+        member: u64,
+        call: u64,
+        index: u64,
+        findings: &mut Findings,
+    ) {
         let applied = self.applied.get(&member).copied().unwrap_or(0);
         if index > applied {
             let sentence = format!(
                 "n{member} answered call {call} from index {index}, but had applied no more than {applied}"
             );
-            findings.violation(seen.event, "P4", &sentence, vec![call]);
+            findings.violation(position.event, "P4", &sentence, vec![call]);
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Checks the probes of the members' states, taken at checkpoints and at the end. Equal indices must have equal hashes
 //! (P9).
 
-use super::log::Log;
+use super::log::AgreedLog;
 use crate::checker::findings::Findings;
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
 /// The state hashes that a probe read from one member.
 #[derive(Clone, Copy)]
-struct Seen {
+struct ProbeHashes {
     member: u64,
     kv_hash: u32,
     auth_hash: u64,
@@ -16,8 +16,8 @@ struct Seen {
 }
 
 /// Compares the probes with each other and with the log's running digest.
-pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
-    let mut first: BTreeMap<u64, Seen> = BTreeMap::new();
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
+    let mut first: BTreeMap<u64, ProbeHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         let What::Probe {
             member,
@@ -29,17 +29,20 @@ pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
         else {
             continue;
         };
-        let seen = Seen {
+        let probe = ProbeHashes {
             member,
             kv_hash,
             auth_hash,
             digest,
         };
-        let other = *first.entry(index).or_insert(seen);
+        let other = *first.entry(index).or_insert(probe);
         let hashes = [
-            ("keys and values", seen.kv_hash == other.kv_hash),
-            ("users, roles and tokens", seen.auth_hash == other.auth_hash),
-            ("applied entries", seen.digest == other.digest),
+            ("keys and values", probe.kv_hash == other.kv_hash),
+            (
+                "users, roles and tokens",
+                probe.auth_hash == other.auth_hash,
+            ),
+            ("applied entries", probe.digest == other.digest),
         ];
         if let Some((what, _)) = hashes.into_iter().find(|(_, equal)| !equal) {
             let one = other.member;

@@ -1,16 +1,16 @@
 //! Assembles the events of a history into calls. A malformed history is a bug in the harness and not in the server, so
 //! it is never a violation.
 
+use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
-use crate::numbered::Numbered;
 use crate::record::{Compare, Event, History, Op, Operand, Outcome, Signed, What};
-use crate::sequence::Sequence;
+use crate::validation::EventValidator;
 use std::collections::BTreeMap;
 
 /// Position of an event in the history. Positions are ordered by event number, because several events may have the same
 /// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment {
+pub(crate) struct EventPosition {
     /// Number of the event, counted from 0.
     pub(crate) event: usize,
     /// Virtual time of the event, in microseconds.
@@ -19,7 +19,7 @@ pub(crate) struct Moment {
 
 /// The published view from which a member served a call.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedView {
     pub(crate) member: u64,
     pub(crate) index: u64,
     /// Applied index in the member's store at its last start.
@@ -28,7 +28,7 @@ pub(crate) struct Served {
 
 /// A client call with its request, its outcome and the members' records about it.
 #[derive(Clone, Debug)]
-pub(crate) struct Call<'h> {
+pub(crate) struct ClientCall<'h> {
     pub(crate) number: u64,
     pub(crate) client: &'h str,
     pub(crate) member: u64,
@@ -38,23 +38,23 @@ pub(crate) struct Call<'h> {
     /// connection.
     pub(crate) credential: Option<u64>,
     /// Whether the presented token is a JWT.
-    pub(crate) is_signed: bool,
+    pub(crate) has_jwt: bool,
     pub(crate) op: &'h Op,
-    pub(crate) invoked: Moment,
+    pub(crate) invoked: EventPosition,
     /// The call's return event and outcome. `None` if the history ends first, which is equivalent to an unknown
     /// outcome.
-    pub(crate) returned: Option<(Moment, &'h Outcome)>,
+    pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
     /// The last view from which the call was served.
-    pub(crate) served: Option<Served>,
+    pub(crate) served: Option<ServedView>,
     /// Number of times that the call was decided in a view.
     pub(crate) decisions: u64,
     /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
 }
 
-impl Call<'_> {
+impl ClientCall<'_> {
     /// Returns the call's return event and outcome, unless the outcome is unknown.
-    pub(crate) fn answer(&self) -> Option<(Moment, &Outcome)> {
+    pub(crate) fn known_outcome(&self) -> Option<(EventPosition, &Outcome)> {
         self.returned
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
@@ -68,13 +68,13 @@ impl Call<'_> {
     ///
     /// An invalid-token error does not. The checker does not trust its reported index, and looks for any state that
     /// justifies it.
-    pub(crate) fn tells_of_state(&self) -> bool {
-        match self.answer() {
+    pub(crate) fn reveals_state(&self) -> bool {
+        match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,
             Some((_, Outcome::Refused { message, .. })) => match Refusal::from_message(message) {
                 None | Some(Refusal::InvalidToken) => false,
                 // For a JWT, this error depends on the state's auth revision.
-                Some(Refusal::OldRevision) => self.is_signed,
+                Some(Refusal::OldRevision) => self.has_jwt,
                 Some(_) => true,
             },
             _ => false,
@@ -93,7 +93,7 @@ impl Call<'_> {
     }
 
     /// Whether the call is the transaction with which a member deletes the key of a client that stopped waiting for a
-    /// lock or an election (`sim/src/run/recorder/steps.rs`).
+    /// lock or an election (`sim/src/run/recorder/lock_steps.rs`).
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         let Op::Txn {
             compare, success, ..
@@ -142,41 +142,41 @@ impl Call<'_> {
 
 /// The calls of a run, with their proposals and credentials.
 #[derive(Debug, Default)]
-pub(crate) struct Run<'h> {
-    pub(crate) calls: Numbered<Call<'h>>,
+pub(crate) struct RunCalls<'h> {
+    pub(crate) calls: DenseMap<ClientCall<'h>>,
     /// The call number and the proposal event of each request id.
-    pub(crate) proposals: BTreeMap<u64, (u64, Moment)>,
+    pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
     /// JWTs, by the number of the call that issued them.
     pub(crate) signed: BTreeMap<u64, &'h Signed>,
     /// The user (CN) of each client certificate. Certificates have numbers that no call uses.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
     /// Certificate number of each client that has a certificate.
-    certified: BTreeMap<&'h str, u64>,
+    client_certificates: BTreeMap<&'h str, u64>,
     /// Applied index in each member's store at its most recent start.
     start_indexes: BTreeMap<u64, u64>,
 }
 
 /// First certificate number, far above all call numbers.
-const CERTIFICATES: u64 = 1 << 62;
+const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
-impl<'h> Run<'h> {
+impl<'h> RunCalls<'h> {
     /// Collects the calls of `history`.
     ///
     /// # Errors
     /// Returns a description of the first defect if the history is malformed or has no calls.
-    pub(crate) fn read(history: &'h History) -> Result<Run<'h>, String> {
-        let mut run = Run::default();
-        let mut sequence = Sequence::new(&history.header);
+    pub(crate) fn read(history: &'h History) -> Result<RunCalls<'h>, String> {
+        let mut run = RunCalls::default();
+        let mut sequence = EventValidator::new(&history.header);
         for (number, event) in history.events.iter().enumerate() {
             sequence
-                .follow(event)
+                .validate(event)
                 .map_err(|defect| format!("event {number}: {defect}"))?;
             let Event { at_us, what } = event;
-            let moment = Moment {
+            let position = EventPosition {
                 event: number,
                 at_us: *at_us,
             };
-            run.take(moment, what);
+            run.record_event(position, what);
         }
         if run.calls.is_empty() {
             return Err("the history holds no call".to_owned());
@@ -185,17 +185,18 @@ impl<'h> Run<'h> {
     }
 
     /// Returns the call with the given number.
-    pub(crate) fn call(&self, number: u64) -> &Call<'h> {
+    pub(crate) fn call(&self, number: u64) -> &ClientCall<'h> {
         &self.calls[&number]
     }
 
     /// Returns the user named by the call's token or client certificate, or an empty string if it has neither.
-    pub(crate) fn user_of(&self, call: &Call<'_>) -> &'h str {
-        call.credential.map_or("", |login| self.named_by(login))
+    pub(crate) fn user_of(&self, call: &ClientCall<'_>) -> &'h str {
+        call.credential
+            .map_or("", |login| self.credential_user(login))
     }
 
     /// Returns the user named by a credential: a login's simple token, a JWT or a certificate.
-    pub(crate) fn named_by(&self, login: u64) -> &'h str {
+    pub(crate) fn credential_user(&self, login: u64) -> &'h str {
         if let Some(user) = self.certificates.get(&login) {
             return user;
         }
@@ -207,12 +208,12 @@ impl<'h> Run<'h> {
     }
 
     /// Records an event that has already been validated against the earlier ones.
-    fn take(&mut self, moment: Moment, what: &'h What) {
+    fn record_event(&mut self, position: EventPosition, what: &'h What) {
         match what {
-            What::Invoke { .. } => self.invoke(moment, what),
+            What::Invoke { .. } => self.invoke(position, what),
             What::Return { call, outcome } => {
                 if let Some(call) = self.calls.get_mut(call) {
-                    call.returned = Some((moment, outcome));
+                    call.returned = Some((position, outcome));
                 }
             }
             What::Proposed {
@@ -223,7 +224,7 @@ impl<'h> Run<'h> {
                 if let Some(call) = self.calls.get_mut(number) {
                     call.proposed = true;
                 }
-                self.proposals.insert(*request_id, (*number, moment));
+                self.proposals.insert(*request_id, (*number, position));
             }
             What::Served {
                 member,
@@ -234,9 +235,9 @@ impl<'h> Run<'h> {
                 self.start_indexes.insert(*member, *index);
             }
             What::Certified { client, user } => {
-                let number = CERTIFICATES + self.certificates.len() as u64;
+                let number = FIRST_CERTIFICATE_NUMBER + self.certificates.len() as u64;
                 self.certificates.insert(number, user);
-                self.certified.insert(client, number);
+                self.client_certificates.insert(client, number);
             }
             What::Signed(signed) => {
                 self.signed.insert(signed.call, signed);
@@ -245,7 +246,7 @@ impl<'h> Run<'h> {
         }
     }
 
-    fn invoke(&mut self, moment: Moment, what: &'h What) {
+    fn invoke(&mut self, position: EventPosition, what: &'h What) {
         let What::Invoke {
             call: number,
             client,
@@ -256,15 +257,15 @@ impl<'h> Run<'h> {
         else {
             return;
         };
-        let call = Call {
+        let call = ClientCall {
             number: *number,
             client,
             member: *member,
             token: *token,
-            credential: token.or(self.certified.get(client.as_str()).copied()),
-            is_signed: token.is_some_and(|login| self.signed.contains_key(&login)),
+            credential: token.or(self.client_certificates.get(client.as_str()).copied()),
+            has_jwt: token.is_some_and(|login| self.signed.contains_key(&login)),
             op,
-            invoked: moment,
+            invoked: position,
             returned: None,
             served: None,
             decisions: 0,
@@ -291,7 +292,7 @@ impl<'h> Run<'h> {
             if matches!(call.op, Op::Observe { .. }) && call.decisions > 1 {
                 return;
             }
-            call.served = Some(Served {
+            call.served = Some(ServedView {
                 member,
                 index,
                 start_index,

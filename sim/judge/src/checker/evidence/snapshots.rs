@@ -1,15 +1,15 @@
 //! Checks installed snapshots and derived data. A snapshot must match the agreed log at its index (P9). Data that a
 //! member derives from its stored state must equal what a restart would derive (P10).
 
-use super::log::Log;
+use super::log::AgreedLog;
 use crate::checker::findings::Findings;
 use crate::record::{Applied, Event, History, Installed, What};
 
 /// Compares every installed snapshot with the log, and reports the members' own failed comparisons of derived data.
-pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
-            What::Installed(installed) => installed_at(event, installed, log, findings),
+            What::Installed(installed) => check_installed(event, installed, log, findings),
             What::Compared {
                 member,
                 index,
@@ -25,13 +25,18 @@ pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
     }
 }
 
-fn installed_at(event: usize, installed: &Installed, log: &Log<'_>, findings: &mut Findings) {
+fn check_installed(
+    event: usize,
+    installed: &Installed,
+    log: &AgreedLog<'_>,
+    findings: &mut Findings,
+) {
     let Installed { member, index, .. } = installed;
     let Some(entry) = log.entry(*index) else {
-        let doubt = format!(
+        let problem = format!(
             "n{member} installed a snapshot of index {index}, and no member's record of that index is in the history"
         );
-        findings.doubt(event, doubt, Vec::new());
+        findings.undecided(event, problem, Vec::new());
         return;
     };
     if let Some((name, one, other)) = difference(entry.applied, installed) {

@@ -2,37 +2,37 @@
 //!
 //! The validity of the token is checked at each use (P6), against the epochs that are recorded here.
 
-use super::step::{Diverged, Step, strange};
-use crate::checker::evidence::describe::Mistake;
-use crate::checker::evidence::{Call, Entry, Window, describe};
+use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
+use crate::checker::evidence::describe::ViolationKind;
+use crate::checker::evidence::{AgreedEntry, ClientCall, IndexWindow, describe};
 use crate::checker::findings::Findings;
-use crate::checker::pass::Pass;
+use crate::checker::pass::ReplayPass;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
 /// The property that a login violated, and a description of the violation.
-type Objection = (&'static str, String);
+type LoginViolation = (&'static str, String);
 
 /// Checks a login's entry and applies it to the model.
-pub(super) fn login(
-    pass: &mut Pass<'_>,
+pub(super) fn apply_login(
+    pass: &mut ReplayPass<'_>,
     findings: &mut Findings,
-    entry: &Entry<'_>,
-    call: &Call<'_>,
+    entry: &AgreedEntry<'_>,
+    call: &ClientCall<'_>,
     user: &str,
     password: &str,
-) -> Step {
+) -> ReplayResult {
     let index = entry.applied.index;
     let window = pass.evidence.bounds.window(call.number);
     let decision = entry.applied.decision.as_str();
     let enabled = pass.model.accounts().is_enabled();
-    let objection = match decision {
+    let violation = match decision {
         "ok" if !enabled => Some(("P5", "gave a token while auth was off".to_owned())),
         "ok" if pass.evidence.history.header.signed.is_some() => {
-            object_to_signed(pass, call, index, window, (user, password))
+            check_jwt_login(pass, call, index, window, (user, password))
         }
-        "ok" if !pass.model.has_room(user) => {
-            let most = pass.evidence.rules().total_max;
+        "ok" if !pass.model.can_issue_token(user) => {
+            let most = pass.evidence.token_rules().total_max;
             Some((
                 "P1",
                 format!("gave a token, although there were {most} already"),
@@ -40,61 +40,68 @@ pub(super) fn login(
         }
         "ok" => {
             let model = &mut pass.model;
-            let was_right = model.issue(index, call.number, user, password, window.low);
-            (!was_right).then(|| wrong_password(user, password))
+            let was_correct = model.issue(index, call.number, user, password, window.low);
+            (!was_correct).then(|| wrong_password(user, password))
         }
-        "again" => object_to_again(pass, user, index, window),
+        "again" => check_retry(pass, user, index, window),
         _ => match Refusal::from_message(decision) {
             Some(Refusal::NotEnabled) if !enabled => None,
             Some(Refusal::NotEnabled) => Some((
                 "P5",
                 "was refused as if auth were off, but it was on".to_owned(),
             )),
-            Some(Refusal::TooManyTokens) if !pass.model.has_room(user) => None,
+            Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
                 "P1",
                 "was refused for too many tokens, although there was room".to_owned(),
             )),
-            Some(Refusal::AuthFailed) => object_to_refusal(pass, user, password, index, window),
-            _ => return Err(strange(findings, entry, call)),
+            Some(Refusal::AuthFailed) => {
+                check_rejected_password(pass, user, password, index, window)
+            }
+            _ => return Err(report_unknown_decision(findings, entry, call)),
         },
     };
-    if let Some((property, what)) = objection {
-        let mistake = match (decision, property) {
-            (_, "P6" | "P17") => Mistake::Answer,
-            ("ok", _) => Mistake::Allowed,
-            _ => Mistake::Refused,
+    if let Some((property, problem)) = violation {
+        let kind = match (decision, property) {
+            (_, "P6" | "P17") => ViolationKind::WrongResponse,
+            ("ok", _) => ViolationKind::Allowed,
+            _ => ViolationKind::Refused,
         };
         let sentence = format!(
-            "{} {what}, at index {index}",
-            describe::wronged(pass.evidence.run, call, mistake)
+            "{} {problem}, at index {index}",
+            describe::headline_with_call(pass.evidence.run, call, kind)
         );
-        findings.violation(entry.seen.event, property, &sentence, vec![call.number]);
-        return Err(Diverged);
+        findings.violation(
+            entry.first_applied.event,
+            property,
+            &sentence,
+            vec![call.number],
+        );
+        return Err(ModelDivergence);
     }
     compare_answer(findings, entry, call);
     Ok(())
 }
 
-fn wrong_password(user: &str, password: &str) -> Objection {
-    let what = format!(
+fn wrong_password(user: &str, password: &str) -> LoginViolation {
+    let problem = format!(
         "gave a token for password `{password}`, which was not {user}'s at any moment of the call"
     );
-    ("P5", what)
+    ("P5", problem)
 }
 
 /// Checks a login that issued a JWT. The password must be correct, and the JWT must claim the auth revision of the
 /// login's entry (P6). An older revision would be rejected at once, and a later one would survive changes that should
 /// invalidate it.
-fn object_to_signed(
-    pass: &mut Pass<'_>,
-    call: &Call<'_>,
+fn check_jwt_login(
+    pass: &mut ReplayPass<'_>,
+    call: &ClientCall<'_>,
     index: u64,
-    window: Window,
+    window: IndexWindow,
     (user, password): (&str, &str),
-) -> Option<Objection> {
+) -> Option<LoginViolation> {
     let model = &mut pass.model;
-    if !model.sign(index, call.number, user, password, window.low) {
+    if !model.issue_jwt(index, call.number, user, password, window.low) {
         return Some(wrong_password(user, password));
     }
     let signed = pass.evidence.run.signed.get(&call.number)?;
@@ -103,39 +110,45 @@ fn object_to_signed(
         return None;
     }
     let (named, claimed) = (&signed.user, signed.revision);
-    let what = format!(
+    let problem = format!(
         "gave a token that names {named} and claims auth revision {claimed}, where the auth revision was {now}"
     );
-    Some(("P6", what))
+    Some(("P6", problem))
 }
 
 /// Checks that a login was retried only because its user's epoch changed.
-fn object_to_again(pass: &Pass<'_>, user: &str, index: u64, window: Window) -> Option<Objection> {
-    let moved = pass.epoch_moved(user, window.local_low, index);
+fn check_retry(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    index: u64,
+    window: IndexWindow,
+) -> Option<LoginViolation> {
+    let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
-        let what = format!("had to start over, although {user}'s epoch had not moved");
-        ("P17", what)
+        let problem = format!("had to start over, although {user}'s epoch had not moved");
+        ("P17", problem)
     })
 }
 
 /// Checks that a rejected password was wrong at some time during the call.
-fn object_to_refusal(
-    pass: &Pass<'_>,
+fn check_rejected_password(
+    pass: &ReplayPass<'_>,
     user: &str,
     password: &str,
     index: u64,
-    window: Window,
-) -> Option<Objection> {
+    window: IndexWindow,
+) -> Option<LoginViolation> {
     let was_wrong = !pass.model.accounts().is_password(user, password)
-        || pass.epoch_moved(user, window.low, index).is_some();
+        || pass.first_epoch_change(user, window.low, index).is_some();
     (!was_wrong).then(|| {
-        let what = format!("was refused, although `{password}` was {user}'s password all the time");
-        ("P5", what)
+        let problem =
+            format!("was refused, although `{password}` was {user}'s password all the time");
+        ("P5", problem)
     })
 }
 
-fn compare_answer(findings: &mut Findings, entry: &Entry<'_>, call: &Call<'_>) {
-    let Some((end, Outcome::Refused { message, .. })) = call.answer() else {
+fn compare_answer(findings: &mut Findings, entry: &AgreedEntry<'_>, call: &ClientCall<'_>) {
+    let Some((end, Outcome::Refused { message, .. })) = call.known_outcome() else {
         return;
     };
     if !entry.is_ok() {

@@ -3,42 +3,45 @@
 //!
 //! The replay stops at the first wrong decision, because the model and the cluster diverge there.
 
+mod internal_entries;
 mod logins;
-mod own;
 mod state_after;
 mod step;
 
-use super::blame::{self, Verdicted, answers};
-use super::evidence::{Call, Entry, Evidence, describe};
-use super::expiry;
+use super::attribution::{self, DecisionComparison, responses};
+use super::evidence::{AgreedEntry, ClientCall, RunEvidence, describe};
 use super::findings::Findings;
-use super::pass::{Change, Pass, Use};
+use super::jwt_expiry;
+use super::pass::{AuthChange, ReplayPass, TokenUse};
 use crate::model::{Caller, Refusal};
 use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
-use step::{Diverged, Step, strange};
+use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
 /// Replays the agreed part of the log. Calls `look` with each state and the indices at which that state holds.
 pub(super) fn replay<'e>(
-    evidence: &'e Evidence<'e>,
+    evidence: &'e RunEvidence<'e>,
     findings: &mut Findings,
-    look: impl FnMut(&Pass<'e>, RangeInclusive<u64>, &mut Findings),
-) -> Pass<'e> {
-    let pass = Pass::new(evidence);
-    let mut replay = Replay { pass, findings };
-    replay.pass.next = replay.walk(look);
+    look: impl FnMut(&ReplayPass<'e>, RangeInclusive<u64>, &mut Findings),
+) -> ReplayPass<'e> {
+    let pass = ReplayPass::new(evidence);
+    let mut replay = LogReplayer { pass, findings };
+    replay.pass.stop_index = replay.walk(look);
     replay.pass
 }
 
 /// A replay in progress, with the findings that it reports to.
-struct Replay<'f, 'e> {
-    pass: Pass<'e>,
+struct LogReplayer<'f, 'e> {
+    pass: ReplayPass<'e>,
     findings: &'f mut Findings,
 }
 
-impl<'e> Replay<'_, 'e> {
+impl<'e> LogReplayer<'_, 'e> {
     /// Replays each entry. Returns the first index that was not replayed.
-    fn walk(&mut self, mut look: impl FnMut(&Pass<'e>, RangeInclusive<u64>, &mut Findings)) -> u64 {
+    fn walk(
+        &mut self,
+        mut look: impl FnMut(&ReplayPass<'e>, RangeInclusive<u64>, &mut Findings),
+    ) -> u64 {
         let log = &self.pass.evidence.log;
         // Every index before the first entry has the empty state.
         look(&self.pass, 0..=log.base, self.findings);
@@ -54,24 +57,31 @@ impl<'e> Replay<'_, 'e> {
         log.end.saturating_add(1)
     }
 
-    fn step(&mut self, entry: &Entry<'_>) -> Step {
+    fn step(&mut self, entry: &AgreedEntry<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let generation = self.pass.model.accounts().generation();
         if entry.call.is_none() {
-            self.check_unsigned(entry)?;
-            own::own(&mut self.pass, self.findings, entry)?;
+            self.check_no_user(entry)?;
+            internal_entries::apply(&mut self.pass, self.findings, entry)?;
         }
         if let Some(number) = entry.call {
             let call = self.pass.evidence.run.call(number);
             match call.op {
                 Op::Login { user, password } => {
-                    self.check_unsigned(entry)?;
-                    logins::login(&mut self.pass, self.findings, entry, call, user, password)?;
+                    self.check_no_user(entry)?;
+                    logins::apply_login(
+                        &mut self.pass,
+                        self.findings,
+                        entry,
+                        call,
+                        user,
+                        password,
+                    )?;
                 }
-                _ => self.request(entry, call)?,
+                _ => self.apply_request(entry, call)?,
             }
             if self.pass.model.accounts().generation() != generation {
-                self.pass.changes.push(Change {
+                self.pass.changes.push(AuthChange {
                     index,
                     call: number,
                 });
@@ -79,13 +89,13 @@ impl<'e> Replay<'_, 'e> {
             }
         }
         if !self.pass.model.accounts().is_enabled() {
-            self.pass.last_off = index;
+            self.pass.last_auth_disabled = index;
         }
         state_after::compare(&self.pass, self.findings, entry)
     }
 
     /// Checks that an internal entry or a login entry names no user (P8).
-    fn check_unsigned(&mut self, entry: &Entry<'_>) -> Step {
+    fn check_no_user(&mut self, entry: &AgreedEntry<'_>) -> ReplayResult {
         let user = &entry.applied.user;
         if user.is_empty() {
             return Ok(());
@@ -95,12 +105,12 @@ impl<'e> Replay<'_, 'e> {
             format!("the entry at index {index} names {user}, but no token came with it");
         let calls = entry.call.into_iter().collect();
         self.findings
-            .violation(entry.seen.event, "P8", &sentence, calls);
-        Err(Diverged)
+            .violation(entry.first_applied.event, "P8", &sentence, calls);
+        Err(ModelDivergence)
     }
 
     /// Applies an entry other than a login to the model, and compares the decision and the client's response.
-    fn request(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
+    fn apply_request(&mut self, entry: &AgreedEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
         let (stamped, now) = (
@@ -112,13 +122,17 @@ impl<'e> Replay<'_, 'e> {
                 "{} was stamped with auth revision {stamped}, but at index {index} the auth revision is {now}",
                 describe::call(call)
             );
-            self.findings
-                .violation(entry.seen.event, "P8", &sentence, vec![call.number]);
-            return Err(Diverged);
+            self.findings.violation(
+                entry.first_applied.event,
+                "P8",
+                &sentence,
+                vec![call.number],
+            );
+            return Err(ModelDivergence);
         }
-        let reported = match reported(&entry.applied.decision) {
+        let reported = match parse_decision(&entry.applied.decision) {
             Some(reported) => reported,
-            None => return Err(strange(self.findings, entry, call)),
+            None => return Err(report_unknown_decision(self.findings, entry, call)),
         };
         // The model does not track which members have started. This error only implies that the caller was authorised.
         if reported == Err(Refusal::NotEnoughStarted) {
@@ -140,34 +154,43 @@ impl<'e> Replay<'_, 'e> {
             false => caller,
         };
         let expected = self.pass.model.apply(index, caller, call.op);
-        let decision = Verdicted {
+        let decision = DecisionComparison {
             index,
             from_view: false,
             expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),
             reported,
         };
         if decision.expected != reported {
-            let accusation = blame::decision(&self.pass, call, entry.seen, decision);
-            self.findings.accuse(accusation);
-            return Err(Diverged);
+            let violation =
+                attribution::wrong_decision(&self.pass, call, entry.first_applied, decision);
+            self.findings.record(violation);
+            return Err(ModelDivergence);
         }
         if reported.is_ok() && self.pass.needs_token(call) && !is_cleanup {
             let call = call.number;
-            self.pass.uses.push(Use { call, index });
+            self.pass.uses.push(TokenUse { call, index });
         }
         // Only the deciding entry produces the client's response. A duplicate entry does not.
-        let decisive = self.pass.evidence.log.decisive(call.number);
+        let decisive = self.pass.evidence.log.deciding_entry(call.number);
         if decisive.is_some_and(|decisive| decisive.applied.index == index)
-            && let Some(accusation) =
-                answers::compare(&self.pass, call, index, &as_told(caller, call, expected))
+            && let Some(violation) = responses::compare(
+                &self.pass,
+                call,
+                index,
+                &client_response(caller, call, expected),
+            )
         {
-            self.findings.accuse(accusation);
+            self.findings.record(violation);
         }
         Ok(())
     }
 
     /// Checks that an administrator exists while auth is enabled (P16). The model's rules should guarantee this.
-    fn check_administrable(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
+    fn check_administrable(
+        &mut self,
+        entry: &AgreedEntry<'_>,
+        call: &ClientCall<'_>,
+    ) -> ReplayResult {
         if self.pass.model.accounts().is_administrable() {
             return Ok(());
         }
@@ -176,25 +199,33 @@ impl<'e> Replay<'_, 'e> {
             describe::call(call),
             entry.applied.index
         );
-        self.findings
-            .violation(entry.seen.event, "P16", &sentence, vec![call.number]);
-        Err(Diverged)
+        self.findings.violation(
+            entry.first_applied.event,
+            "P16",
+            &sentence,
+            vec![call.number],
+        );
+        Err(ModelDivergence)
     }
 
     /// Returns the entry's caller, and checks that the entry names exactly the user of the presented credential (P8).
-    fn identify(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Result<Caller, Diverged> {
+    fn identify(
+        &mut self,
+        entry: &AgreedEntry<'_>,
+        call: &ClientCall<'_>,
+    ) -> Result<Caller, ModelDivergence> {
         let named = entry.applied.user.as_str();
         let wrong = match call.credential {
             None if named.is_empty() => return Ok(Caller::Anonymous),
             None => format!("names {named}, but no token was presented"),
             Some(login) => {
-                let user = self.pass.evidence.run.named_by(login);
+                let user = self.pass.evidence.run.credential_user(login);
                 let issued = self.pass.model.token(login).map_or(0, |token| token.index);
                 if named == user {
                     return Ok(Caller::Bearer { login });
                 }
                 // A token is ignored while auth is disabled, and the member may still have been in such a state.
-                if named.is_empty() && self.may_ignore(call, login, issued) {
+                if named.is_empty() && self.may_ignore_token(call, login, issued) {
                     return Ok(Caller::Anonymous);
                 }
                 let named = if named.is_empty() { "nobody" } else { named };
@@ -210,50 +241,54 @@ impl<'e> Replay<'_, 'e> {
             "the entry of {} at index {index} {wrong}",
             describe::call(call)
         );
-        self.findings
-            .violation(entry.seen.event, "P8", &sentence, vec![call.number]);
-        Err(Diverged)
+        self.findings.violation(
+            entry.first_applied.event,
+            "P8",
+            &sentence,
+            vec![call.number],
+        );
+        Err(ModelDivergence)
     }
 }
 
-impl Replay<'_, '_> {
+impl LogReplayer<'_, '_> {
     /// Whether a member on which auth is disabled may have treated the token's holder as anonymous.
     ///
     /// A simple token may be ignored if auth was disabled at or after its login entry, at index `issued`. A JWT names
     /// its user by itself, so it is ignored only if the member cannot accept it: it is forged, expired or claims a
     /// future auth revision. The member may lag behind the login by any amount.
-    fn may_ignore(&self, call: &Call<'_>, login: u64, issued: u64) -> bool {
+    fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
             return false; // A certificate identifies its user even while auth is disabled.
         }
         let Some(signed) = evidence.run.signed.get(&login) else {
-            return self.pass.last_off >= issued;
+            return self.pass.last_auth_disabled >= issued;
         };
         let seen = evidence.bounds.window(call.number).local_low;
         let then = evidence.log.entry(seen);
         let revision = then.map_or(0, |entry| entry.applied.auth_revision);
-        signed.forged || signed.revision > revision || expiry::may_be_over(evidence, call)
+        signed.forged || signed.revision > revision || jwt_expiry::may_be_expired(evidence, call)
     }
 }
 
 /// Maps a decision to the response that the client must receive. A caller whose token was ignored gets an invalid-token
 /// error, so that it logs in again.
-fn as_told(
+fn client_response(
     caller: Caller,
-    call: &Call<'_>,
+    call: &ClientCall<'_>,
     decided: Result<Reply, Refusal>,
 ) -> Result<Reply, Refusal> {
     let is_ignored = matches!(caller, Caller::Anonymous) && call.token.is_some();
-    let names_nobody = matches!(call.op, Op::UserAdd { user, .. } if user.is_empty());
+    let has_empty_name = matches!(call.op, Op::UserAdd { user, .. } if user.is_empty());
     match decided {
-        Err(Refusal::UserEmpty) if is_ignored && !names_nobody => Err(Refusal::InvalidToken),
+        Err(Refusal::UserEmpty) if is_ignored && !has_empty_name => Err(Refusal::InvalidToken),
         decided => decided,
     }
 }
 
 /// Parses the decision that a member recorded. Returns `None` if the model does not know it.
-fn reported(decision: &str) -> Option<Result<(), Refusal>> {
+fn parse_decision(decision: &str) -> Option<Result<(), Refusal>> {
     if decision == "ok" {
         return Some(Ok(()));
     }

@@ -1,14 +1,18 @@
 //! Compares the state that the members reported after an entry with the model's state.
 
-use super::step::{Diverged, Step};
-use crate::checker::blame::names;
-use crate::checker::evidence::{Entry, describe};
+use super::step::{ModelDivergence, ReplayResult};
+use crate::checker::attribution::name_reuse;
+use crate::checker::evidence::{AgreedEntry, describe};
 use crate::checker::findings::Findings;
-use crate::checker::pass::Pass;
+use crate::checker::pass::ReplayPass;
 use crate::record::Op;
 
 /// Checks the auth revision, auth setting and key-value revision that the members reported after `entry`.
-pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {
+pub(super) fn compare(
+    pass: &ReplayPass<'_>,
+    findings: &mut Findings,
+    entry: &AgreedEntry<'_>,
+) -> ReplayResult {
     let applied = entry.applied;
     let accounts = pass.model.accounts();
     if accounts.revision() == applied.auth_revision
@@ -35,8 +39,10 @@ pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_
             applied.kv_revision.to_string(),
         ),
     ];
-    let wrong = facts.iter().find(|(_, right, said)| right != said);
-    let Some((what, right, said)) = wrong else {
+    let wrong = facts
+        .iter()
+        .find(|(_, expected, reported)| expected != reported);
+    let Some((field, expected, reported)) = wrong else {
         return Ok(());
     };
     let index = applied.index;
@@ -45,18 +51,19 @@ pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_
         || "an entry of the cluster's own".to_owned(),
         describe::call,
     );
-    let sentence =
-        format!("after {after} at index {index}, {what} was {said} and should have been {right}");
+    let sentence = format!(
+        "after {after} at index {index}, {field} was {reported} and should have been {expected}"
+    );
     // If a recreated name wrongly inherited the role, granting it again changes nothing. That indicates P15.
     let property = match call.map(|call| call.op) {
         Some(Op::GrantRole { user, role })
-            if names::lost(pass, user, role, index.saturating_sub(1)).is_some() =>
+            if name_reuse::lost_role(pass, user, role, index.saturating_sub(1)).is_some() =>
         {
             "P15"
         }
         _ => "P1",
     };
     let calls = entry.call.into_iter().collect();
-    findings.violation(entry.seen.event, property, &sentence, calls);
-    Err(Diverged)
+    findings.violation(entry.first_applied.event, property, &sentence, calls);
+    Err(ModelDivergence)
 }

@@ -1,23 +1,27 @@
 //! Result of replaying one entry.
 
-use crate::checker::evidence::{Call, Entry, describe};
+use crate::checker::evidence::{AgreedEntry, ClientCall, describe};
 use crate::checker::findings::Findings;
 
 /// Result of replaying one entry. An error stops the replay.
-pub(super) type Step = Result<(), Diverged>;
+pub(super) type ReplayResult = Result<(), ModelDivergence>;
 
 /// Error that stops the replay because the model no longer matches the cluster. The cause has already been reported.
 #[derive(Debug)]
-pub(super) struct Diverged;
+pub(super) struct ModelDivergence;
 
 /// Reports as undecided a decision that the model does not know, or that this kind of entry cannot have.
-pub(super) fn strange(findings: &mut Findings, entry: &Entry<'_>, call: &Call<'_>) -> Diverged {
+pub(super) fn report_unknown_decision(
+    findings: &mut Findings,
+    entry: &AgreedEntry<'_>,
+    call: &ClientCall<'_>,
+) -> ModelDivergence {
     let decision = entry.applied.decision.escape_debug();
     let sentence = format!(
         "{} was decided as `{decision}` at index {}, which the model does not know",
         describe::call(call),
         entry.applied.index
     );
-    findings.doubt(entry.seen.event, sentence, vec![call.number]);
-    Diverged
+    findings.undecided(entry.first_applied.event, sentence, vec![call.number]);
+    ModelDivergence
 }

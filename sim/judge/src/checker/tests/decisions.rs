@@ -1,13 +1,13 @@
 //! Tests of authorisation at each log position (P1 to P3) and of the linearizability of log entries.
 
 use super::script::*;
-use super::{breaks, is_undecided, passes};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
 
 #[test]
-fn a_run_through_every_kind_of_call_passes() {
-    let (mut script, root) = Script::with_auth();
+fn history_with_every_kind_of_call_passes() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let root = Some(root);
     let writes = [
@@ -36,7 +36,7 @@ fn a_run_through_every_kind_of_call_passes() {
         (root, Op::AuthEnable {}),
     ];
     for (token, op) in writes {
-        script.done("client", 1, token, op);
+        script.execute("client", 1, token, op);
     }
     let user = |user: &str| Op::UserGet { user: user.into() };
     let role = |role: &str| Op::RoleGet { role: role.into() };
@@ -60,13 +60,13 @@ fn a_run_through_every_kind_of_call_passes() {
         let index = script.index();
         script.read_at("client", 3, token, op, index);
     }
-    passes(&script.history());
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_comparison_in_an_inner_transaction_is_a_read() {
-    let (mut script, root) = Script::with_auth();
-    script.done("root", 1, Some(root), put("/secret", "42"));
+fn comparison_in_a_nested_transaction_needs_read_permission() {
+    let (mut script, root) = HistoryScript::with_auth();
+    script.execute("root", 1, Some(root), put("/secret", "42"));
     let alice = script.log_in("alice", 2, "alice", "old");
     let txn = |compare, success| Op::Txn {
         compare,
@@ -78,43 +78,43 @@ fn a_comparison_in_an_inner_transaction_is_a_read() {
         equals: Operand::Value("42".into()),
     };
     let inner = txn(vec![guess], vec![put("/app/x", "right")]);
-    let call = script.forced("alice", 2, Some(alice), txn(vec![], vec![inner]));
+    let call = script.force_allow("alice", 2, Some(alice), txn(vec![], vec![inner]));
     let words = [
         "txn of txn of compare /secret, put /app/x",
         "alice had no permission",
     ];
     let enable = root - 1;
-    breaks(&script.history(), "P12", &[call, enable], &words);
+    assert_violates(&script.history(), "P12", &[call, enable], &words);
 }
 
 #[test]
-fn a_write_after_the_revocation_returned_must_be_refused() {
-    let (mut script, root) = Script::with_auth();
+fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-    let put = script.forced("alice", 2, Some(alice), put("/app/x", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    let put = script.force_allow("alice", 2, Some(alice), put("/app/x", "1"));
     let words = [
         "was allowed at index",
         "alice had no permission after",
         "root revoke-role alice app on n1",
     ];
-    breaks(&script.history(), "P2", &[put, revocation], &words);
+    assert_violates(&script.history(), "P2", &[put, revocation], &words);
 }
 
 #[test]
-fn a_write_in_flight_is_decided_at_its_own_place() {
-    let (mut script, root) = Script::with_auth();
+fn in_flight_write_is_authorised_at_its_log_position() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let now = script.model().accounts().revision();
 
     // Allowing the write is wrong. It is not P2, because the write was sent before the revocation returned.
     let mut wrong = script;
     let answer = wrong.commit_as(request, now, Ok(Reply::default()));
-    wrong.end(call, answer);
-    breaks(
+    wrong.respond(call, answer);
+    assert_violates(
         &wrong.history(),
         "P12",
         &[call, revocation],
@@ -122,35 +122,35 @@ fn a_write_in_flight_is_decided_at_its_own_place() {
     );
 
     // Denying the write is correct.
-    let (mut script, root) = Script::with_auth();
+    let (mut script, root) = HistoryScript::with_auth();
     let revision = script.model().accounts().revision();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
-    script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let answer = script.commit_stamped(request, revision);
     assert_eq!(answer, Err(Refusal::PermissionDenied));
-    script.end(call, answer);
-    passes(&script.history());
+    script.respond(call, answer);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_write_after_the_grant_returned_must_not_be_refused() {
-    let (mut script, root) = Script::with_auth();
+fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let grant = script.done(
+    let grant = script.execute(
         "root",
         1,
         Some(root),
         grant("app", GrantKind::Readwrite, "/b", ""),
     );
-    let call = script.denied(
+    let call = script.force_deny(
         "alice",
         Some(alice),
         put("/b", "1"),
         Refusal::PermissionDenied,
     );
-    breaks(
+    assert_violates(
         &script.history(),
         "P3",
         &[call, grant],
@@ -159,59 +159,59 @@ fn a_write_after_the_grant_returned_must_not_be_refused() {
 }
 
 #[test]
-fn nothing_is_refused_as_old_because_of_a_stranger() {
+fn stale_revision_error_for_another_users_change_violates_p18() {
     // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put(key, "1"));
         let request = script.propose(call);
         let stamp = script.model().accounts().revision();
-        let stranger = script.done("root", 1, Some(root), user_add("bob", "b"));
+        let unrelated_change = script.execute("root", 1, Some(root), user_add("bob", "b"));
         let answer = script.commit_as(request, stamp, Err(Refusal::OldRevision));
-        script.end(call, answer);
+        script.respond(call, answer);
         let words = [
             "revision of auth store is old",
             "was the last change of auth",
         ];
-        breaks(&script.history(), "P18", &[call, stranger], &words);
+        assert_violates(&script.history(), "P18", &[call, unrelated_change], &words);
     }
 }
 
 #[test]
-fn nobodys_token_is_not_invalid() {
-    let mut script = Script::new();
+fn invalid_token_error_for_an_anonymous_caller_violates_p7() {
+    let mut script = HistoryScript::new();
     let call = script.invoke("nobody", 1, None, put("/app/x", "1"));
     let request = script.propose(call);
     let answer = script.commit_as(request, 0, Err(Refusal::InvalidToken));
-    script.end(call, answer);
+    script.respond(call, answer);
     let words = ["invalid auth token", "no token was presented"];
-    breaks(&script.history(), "P7", &[call], &words);
+    assert_violates(&script.history(), "P7", &[call], &words);
 }
 
 #[test]
-fn a_write_with_an_overtaken_stamp_is_allowed() {
-    let (mut script, root) = Script::with_auth();
+fn write_stamped_with_an_older_auth_revision_is_allowed() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
     let stamp = script.model().accounts().revision();
-    script.done("root", 1, Some(root), user_add("bob", "b"));
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
     let answer = script.commit_stamped(request, stamp);
     assert!(answer.is_ok());
-    script.end(call, answer);
-    passes(&script.history());
+    script.respond(call, answer);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_refused_write_must_not_take_effect() {
-    let (mut script, _) = Script::with_auth();
+fn write_reported_as_rejected_must_not_take_effect() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
     let _ = script.commit(request);
-    script.end(call, Err(Refusal::PermissionDenied));
-    breaks(
+    script.respond(call, Err(Refusal::PermissionDenied));
+    assert_violates(
         &script.history(),
         "P1",
         &[call],
@@ -220,14 +220,14 @@ fn a_refused_write_must_not_take_effect() {
 }
 
 #[test]
-fn a_write_that_was_refused_must_not_be_called_done() {
-    let (mut script, _) = Script::with_auth();
+fn rejected_write_must_not_return_success() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
     let _ = script.commit(request);
-    script.end(call, Ok(Reply::default()));
-    breaks(
+    script.respond(call, Ok(Reply::default()));
+    assert_violates(
         &script.history(),
         "P1",
         &[call],
@@ -236,33 +236,33 @@ fn a_write_that_was_refused_must_not_be_called_done() {
 }
 
 #[test]
-fn a_lost_write_is_settled_by_the_log() {
+fn log_resolves_a_write_with_unknown_outcome() {
     for commits in [false, true] {
-        let (mut script, _) = Script::with_auth();
+        let (mut script, _) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
         let request = script.propose(call);
-        script.lose(call);
+        script.time_out(call);
         if commits {
             let _ = script.commit(request);
         }
         let index = script.index();
         script.read_at("alice", 1, Some(alice), get("/app/x"), index);
-        passes(&script.history());
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn a_lost_write_must_obey_the_rules_too() {
-    let (mut script, _) = Script::with_auth();
+fn write_with_unknown_outcome_must_still_be_authorised() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
-    script.lose(call);
+    script.time_out(call);
     let revision = script.model().accounts().revision();
     let _ = script.commit_as(request, revision, Ok(Reply::default()));
     // The put requests the previous value, so its response would have disclosed a key that alice may not read.
-    breaks(
+    assert_violates(
         &script.history(),
         "P12",
         &[call, 7],
@@ -271,36 +271,36 @@ fn a_lost_write_must_obey_the_rules_too() {
 }
 
 #[test]
-fn a_write_that_was_answered_stands_before_those_sent_later() {
-    let mut script = Script::new();
+fn concurrent_writes_may_commit_in_any_order_that_matches_their_responses() {
+    let mut script = HistoryScript::new();
     let first = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(first);
     let second = script.invoke("b", 1, None, put("y", "1"));
     let late = script.propose(second);
     let _ = script.commit(late);
     let answer = script.commit(early);
-    script.end(first, answer);
+    script.respond(first, answer);
     // The two writes overlap, so either order is correct.
     let reply = Reply {
         revision: 2,
         ..Reply::default()
     };
-    script.end(second, Ok(reply));
-    passes(&script.history());
+    script.respond(second, Ok(reply));
+    assert_passes(&script.history());
 
     // The revisions in their responses must match the log order, however.
-    let mut script = Script::new();
+    let mut script = HistoryScript::new();
     let slow = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(slow);
     let quick = script.invoke("b", 1, None, put("y", "1"));
     let late = script.propose(quick);
     let answers = [early, late].map(|request| script.commit(request));
     let [first, second] = answers;
-    script.end(quick, second);
-    script.end(slow, first);
+    script.respond(quick, second);
+    script.respond(slow, first);
     let mut history = script.history();
     swap_entries(&mut history, 2, 3);
-    breaks(
+    assert_violates(
         &history,
         "LIN",
         &[quick],
@@ -309,28 +309,28 @@ fn a_write_that_was_answered_stands_before_those_sent_later() {
 }
 
 #[test]
-fn an_entry_must_not_stand_before_one_that_was_answered_before_it_was_sent() {
+fn log_order_must_respect_real_time_order() {
     // Both calls are rejected, so only real time constrains their order.
-    let mut script = Script::new();
-    script.done("a", 1, None, user_delete("x"));
-    script.done("b", 1, None, user_delete("y"));
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, user_delete("x"));
+    script.execute("b", 1, None, user_delete("y"));
     let mut history = script.history();
-    passes(&history);
+    assert_passes(&history);
     swap_entries(&mut history, 2, 3);
     // An entry that is applied before it is proposed makes the history inconsistent.
-    is_undecided(&history, "is proposed after it was applied");
+    assert_undecided(&history, "is proposed after it was applied");
 
     // The first call returns before it is applied, and is then applied after a call that was sent later.
-    let mut script = Script::new();
+    let mut script = HistoryScript::new();
     let first = script.invoke("a", 1, None, user_delete("x"));
     let early = script.propose(first);
-    script.end(first, Err(Refusal::UserNotFound));
+    script.respond(first, Err(Refusal::UserNotFound));
     let second = script.invoke("b", 1, None, user_delete("y"));
     let late = script.propose(second);
     let answer = script.commit(late);
     let _ = script.commit(early);
-    script.end(second, answer);
-    breaks(
+    script.respond(second, answer);
+    assert_violates(
         &script.history(),
         "LIN",
         &[second, first],
@@ -339,17 +339,17 @@ fn an_entry_must_not_stand_before_one_that_was_answered_before_it_was_sent() {
 }
 
 #[test]
-fn an_answer_before_the_entry_is_applied_is_wrong() {
-    let mut script = Script::new();
+fn response_before_the_entry_is_applied_violates_linearizability() {
+    let mut script = HistoryScript::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let request = script.propose(call);
     let reply = Reply {
         revision: 2,
         ..Reply::default()
     };
-    script.end(call, Ok(reply));
+    script.respond(call, Ok(reply));
     let _ = script.commit(request);
-    breaks(
+    assert_violates(
         &script.history(),
         "LIN",
         &[call],
@@ -358,12 +358,12 @@ fn an_answer_before_the_entry_is_applied_is_wrong() {
 }
 
 #[test]
-fn an_acknowledged_write_that_nobody_applied_is_lost() {
-    let mut script = Script::new();
+fn acknowledged_write_that_is_never_applied_violates_p11() {
+    let mut script = HistoryScript::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     script.propose(call);
-    script.end(call, Ok(Reply::default()));
-    breaks(
+    script.respond(call, Ok(Reply::default()));
+    assert_violates(
         &script.history(),
         "P11",
         &[call],
@@ -372,16 +372,16 @@ fn an_acknowledged_write_that_nobody_applied_is_lost() {
 }
 
 #[test]
-fn the_content_of_an_answer_counts() {
-    let wrongs: [fn(&mut Reply); 3] = [
+fn wrong_response_content_violates_linearizability() {
+    let corruptions: [fn(&mut Reply); 3] = [
         |reply| reply.revision += 1,
         |reply| reply.kvs.clear(),
         |reply| reply.kvs[0].version += 1,
     ];
-    for wrong in wrongs {
-        let mut script = Script::new();
-        script.done("a", 1, None, put("x", "1"));
-        let call = script.done("a", 1, None, put("x", "2"));
+    for corrupt in corruptions {
+        let mut script = HistoryScript::new();
+        script.execute("a", 1, None, put("x", "1"));
+        let call = script.execute("a", 1, None, put("x", "2"));
         let mut history = script.history();
         for event in &mut history.events {
             if let What::Return {
@@ -390,10 +390,10 @@ fn the_content_of_an_answer_counts() {
             } = &mut event.what
                 && *ended == call
             {
-                wrong(reply);
+                corrupt(reply);
             }
         }
-        breaks(&history, "LIN", &[call], &["was answered with"]);
+        assert_violates(&history, "LIN", &[call], &["was answered with"]);
     }
 }
 

@@ -1,18 +1,18 @@
 //! Tests of member agreement (P9), exactly-once application (P11) and malformed histories.
 
 use super::script::*;
-use super::{breaks, is_undecided, passes};
-use crate::checker::{Counts, count};
+use super::{assert_passes, assert_undecided, assert_violates};
+use crate::checker::{CallCounts, count};
 use crate::model::Refusal;
 use crate::record::{Event, History, Outcome, TokenNote, What};
 
 /// The name that the violation message uses for a field, and a function that corrupts the field.
-type Defect = (&'static str, fn(&mut What));
+type FieldCorruption = (&'static str, fn(&mut What));
 
 /// Returns a history with one write on three members, and the write's call number.
-fn written() -> (History, u64) {
-    let mut script = Script::new();
-    let call = script.done("a", 1, None, put("x", "1"));
+fn history_with_one_write() -> (History, u64) {
+    let mut script = HistoryScript::new();
+    let call = script.execute("a", 1, None, put("x", "1"));
     (script.history(), call)
 }
 
@@ -29,7 +29,7 @@ fn on_member_3(history: &mut History, change: fn(&mut What)) {
 
 #[test]
 fn members_must_agree_on_every_entry() {
-    let changes: [Defect; 4] = [
+    let changes: [FieldCorruption; 4] = [
         ("decision", |what| {
             if let What::Applied(applied) = what {
                 applied.decision = "permission denied".into();
@@ -52,9 +52,9 @@ fn members_must_agree_on_every_entry() {
         }),
     ];
     for (what, change) in changes {
-        let (mut history, call) = written();
+        let (mut history, call) = history_with_one_write();
         on_member_3(&mut history, change);
-        breaks(
+        assert_violates(
             &history,
             "P9",
             &[call],
@@ -64,8 +64,8 @@ fn members_must_agree_on_every_entry() {
 }
 
 #[test]
-fn tokens_that_members_see_differently_are_named_in_words() {
-    let (mut script, root) = Script::with_auth();
+fn token_disagreement_is_described_in_the_message() {
+    let (mut script, root) = HistoryScript::with_auth();
     let login = script.model().token(root).unwrap().index;
     let refresh = script.refresh(&[root]);
     let expiry = script.expire(root, 1);
@@ -84,16 +84,16 @@ fn tokens_that_members_see_differently_are_named_in_words() {
     };
     let none = on_member_3(refresh, |tokens| *tokens = Box::default());
     let words = format!("n1 and n3 differ at index {refresh}: tokens `{login}` and `none`");
-    breaks(&none, "P9", &[], &[&words]);
+    assert_violates(&none, "P9", &[], &[&words]);
     let more = on_member_3(expiry, |tokens| tokens[0].refresh_count = 2);
     let words =
         format!("tokens `{login} with 1 report of use` and `{login} with 2 reports of use`");
-    breaks(&more, "P9", &[], &[&words]);
+    assert_violates(&more, "P9", &[], &[&words]);
 }
 
 #[test]
-fn members_must_agree_at_the_end() {
-    let changes: [Defect; 3] = [
+fn members_must_have_equal_hashes_at_the_end() {
+    let changes: [FieldCorruption; 3] = [
         ("keys and values", |what| {
             if let What::Probe { kv_hash, .. } = what {
                 *kv_hash += 1;
@@ -111,9 +111,9 @@ fn members_must_agree_at_the_end() {
         }),
     ];
     for (what, change) in changes {
-        let (mut history, _) = written();
+        let (mut history, _) = history_with_one_write();
         on_member_3(&mut history, change);
-        breaks(
+        assert_violates(
             &history,
             "P9",
             &[],
@@ -123,8 +123,8 @@ fn members_must_agree_at_the_end() {
 }
 
 #[test]
-fn state_that_all_members_report_wrongly_is_found() {
-    let (mut history, call) = written();
+fn wrong_state_reported_by_all_members_violates_p1() {
+    let (mut history, call) = history_with_one_write();
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what
             && applied.index == 2
@@ -132,7 +132,7 @@ fn state_that_all_members_report_wrongly_is_found() {
             applied.auth_revision = 2;
         }
     }
-    breaks(
+    assert_violates(
         &history,
         "P1",
         &[call],
@@ -141,14 +141,14 @@ fn state_that_all_members_report_wrongly_is_found() {
 }
 
 #[test]
-fn a_request_takes_effect_once() {
-    let mut script = Script::new();
+fn request_must_take_effect_at_most_once() {
+    let mut script = HistoryScript::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let request = script.propose(call);
     let answer = script.commit(request);
-    script.end(call, answer);
+    script.respond(call, answer);
     let _ = script.commit(request);
-    breaks(
+    assert_violates(
         &script.history(),
         "P11",
         &[call],
@@ -156,33 +156,33 @@ fn a_request_takes_effect_once() {
     );
 
     // The rule also holds if the call is proposed under two request ids.
-    let mut script = Script::new();
+    let mut script = HistoryScript::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let requests = [script.propose(call), script.propose(call)];
     let answers = requests.map(|request| script.commit(request));
-    script.end(call, answers[0].clone());
-    breaks(&script.history(), "P11", &[call], &["took effect twice"]);
+    script.respond(call, answers[0].clone());
+    assert_violates(&script.history(), "P11", &[call], &["took effect twice"]);
 }
 
 #[test]
-fn a_member_applies_every_index_once_and_again_only_after_a_restart() {
-    let (mut history, _) = written();
+fn member_must_not_skip_or_repeat_an_index_without_a_restart() {
+    let (mut history, _) = history_with_one_write();
     history.events.retain(|event| {
         !matches!(&event.what, What::Applied(applied) if applied.member == 2 && applied.index == 1)
     });
-    breaks(
+    assert_violates(
         &history,
         "P11",
         &[],
         &["n2 went on to index 2 from index 0"],
     );
 
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
     script.restart(2, 1);
-    passes(&script.history());
+    assert_passes(&script.history());
 
-    let (mut history, _) = written();
+    let (mut history, _) = history_with_one_write();
     let again = history
         .events
         .iter()
@@ -190,13 +190,13 @@ fn a_member_applies_every_index_once_and_again_only_after_a_restart() {
         .unwrap();
     let copy = history.events[again].clone();
     history.events.insert(again, copy);
-    breaks(&history, "P11", &[], &["n2 applied index 1 again"]);
+    assert_violates(&history, "P11", &[], &["n2 applied index 1 again"]);
 }
 
 #[test]
-fn a_replay_after_a_restart_must_say_the_same() {
-    let mut script = Script::new();
-    let call = script.done("a", 1, None, put("x", "1"));
+fn entry_reapplied_after_a_restart_must_have_the_same_result() {
+    let mut script = HistoryScript::new();
+    let call = script.execute("a", 1, None, put("x", "1"));
     script.restart(2, 1);
     let mut history = script.history();
     let last = history
@@ -208,14 +208,14 @@ fn a_replay_after_a_restart_must_say_the_same() {
             _ => None,
         });
     last.unwrap().digest += 1;
-    breaks(&history, "P9", &[call], &["n1 and n2 differ"]);
+    assert_violates(&history, "P9", &[call], &["n1 and n2 differ"]);
 }
 
 #[test]
-fn a_hole_in_the_log_is_not_decided() {
-    let mut script = Script::new();
+fn gap_in_the_log_does_not_pass() {
+    let mut script = HistoryScript::new();
     for value in ["1", "2", "3"] {
-        script.done("a", 1, None, put("x", value));
+        script.execute("a", 1, None, put("x", value));
     }
     let mut history = script.history();
     history.events.retain(|event| match &event.what {
@@ -228,16 +228,16 @@ fn a_hole_in_the_log_is_not_decided() {
 }
 
 #[test]
-fn entries_of_unknown_calls_are_not_decided() {
-    let (mut history, _) = written();
+fn entry_without_a_proposal_is_undecided() {
+    let (mut history, _) = history_with_one_write();
     history
         .events
         .retain(|event| !matches!(event.what, What::Proposed { .. }));
-    is_undecided(&history, "belongs to no call that was proposed");
+    assert_undecided(&history, "belongs to no call that was proposed");
 }
 
 #[test]
-fn a_history_that_contradicts_itself_is_not_decided() {
+fn inconsistent_event_sequence_is_undecided() {
     let at = |what| Event { at_us: 0, what };
     let invoke = |call: u64| What::Invoke {
         call,
@@ -282,26 +282,26 @@ fn a_history_that_contradicts_itself_is_not_decided() {
     for (whats, expected) in rows {
         let events = whats.into_iter().map(at).collect();
         let header = crate::record::Header::default();
-        is_undecided(&History { header, events }, expected);
+        assert_undecided(&History { header, events }, expected);
     }
-    let (mut history, _) = written();
+    let (mut history, _) = history_with_one_write();
     history.events[5].at_us = 1;
-    is_undecided(&history, "event 5: time goes back");
+    assert_undecided(&history, "event 5: time goes back");
 }
 
 #[test]
-fn a_record_that_fits_to_no_other_is_not_decided() {
-    let (mut history, _) = written();
+fn member_record_that_contradicts_other_events_is_undecided() {
+    let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
         if let What::Proposed { member, .. } = &mut event.what {
             *member = 2;
         }
     }
-    is_undecided(
+    assert_undecided(
         &history,
         "n2 says that it took call 1, which was sent to n1",
     );
-    let (mut history, _) = written();
+    let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what
             && applied.index == 2
@@ -313,46 +313,46 @@ fn a_record_that_fits_to_no_other_is_not_decided() {
             .into();
         }
     }
-    is_undecided(
+    assert_undecided(
         &history,
         "index 2 speaks of the token of index 1, where no login was applied",
     );
 }
 
 #[test]
-fn an_unknown_refusal_is_not_decided_but_a_busy_cluster_is_no_matter() {
+fn unrecognised_error_is_undecided_but_transient_errors_pass() {
     let refuse = |code: &str, message: &str| {
-        let mut script = Script::new();
+        let mut script = HistoryScript::new();
         let call = script.invoke("a", 1, None, put("x", "1"));
         let (code, message) = (code.into(), message.into());
         let outcome = Outcome::Refused { code, message };
         script.push(What::Return { call, outcome });
         script.history()
     };
-    is_undecided(
+    assert_undecided(
         &refuse("Internal", "etcdserver: oops"),
         "refused with `etcdserver: oops`",
     );
-    passes(&refuse("Unavailable", "etcdserver: no leader"));
-    passes(&refuse(
+    assert_passes(&refuse("Unavailable", "etcdserver: no leader"));
+    assert_passes(&refuse(
         "InvalidArgument",
         "etcdserver: key is not provided",
     ));
 }
 
 #[test]
-fn calls_are_counted_by_what_became_of_them() {
-    let (mut script, _) = Script::with_auth();
+fn calls_are_counted_by_outcome() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    script.done("alice", 2, Some(alice), put("/app/x", "1"));
-    script.done("alice", 2, Some(alice), put("/other", "1"));
-    script.done("alice", 2, None, put("/app/x", "1"));
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    script.execute("alice", 2, Some(alice), put("/other", "1"));
+    script.execute("alice", 2, None, put("/app/x", "1"));
     let wrong = script.invoke("eve", 1, None, login("alice", "guess"));
-    script.end(wrong, Err(Refusal::AuthFailed));
+    script.respond(wrong, Err(Refusal::AuthFailed));
     let lost = script.invoke("alice", 2, Some(alice), put("/app/x", "2"));
-    script.lose(lost);
+    script.time_out(lost);
     script.invoke("alice", 2, Some(alice), put("/app/x", "3"));
-    let expected = Counts {
+    let expected = CallCounts {
         calls: 15,
         logins_ok: 2,
         logins_refused: 1,

@@ -1,7 +1,7 @@
 //! Tests of leases: permissions, attached keys and the expiry entries that the cluster proposes.
 
 use super::script::*;
-use super::{breaks, is_undecided, passes};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{History, Op, Outcome, Reply, What};
 
@@ -11,9 +11,9 @@ const LEASE: i64 = 7;
 const TTL_MS: u64 = 5000;
 
 /// Number of the call that enables auth.
-const ENABLED: u64 = 7;
+const AUTH_ENABLE_CALL: u64 = 7;
 
-fn leased(key: &str) -> Op {
+fn put_with_lease(key: &str) -> Op {
     Op::Put {
         key: key.into(),
         value: "1".into(),
@@ -22,7 +22,7 @@ fn leased(key: &str) -> Op {
     }
 }
 
-fn keys() -> Op {
+fn list_lease_keys() -> Op {
     Op::LeaseTimeToLive {
         lease: LEASE,
         keys: true,
@@ -31,101 +31,101 @@ fn keys() -> Op {
 
 /// Sets up root's lease with the key `/root`, logs alice in and waits until the lease is due to expire. Returns the
 /// script, root's and alice's logins, and the index of the grant.
-fn script() -> (Script, u64, u64, u64) {
-    let (mut script, root) = Script::with_auth();
+fn script_with_due_lease() -> (HistoryScript, u64, u64, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
     let grant = Op::LeaseGrant {
         lease: LEASE,
         ttl: 5,
     };
-    script.done("root", 1, Some(root), grant);
+    script.execute("root", 1, Some(root), grant);
     let granted = script.index();
-    script.done("root", 1, Some(root), leased("/root"));
+    script.execute("root", 1, Some(root), put_with_lease("/root"));
     let alice = script.log_in("alice", 1, "alice", "old");
     script.wait_ms(TTL_MS);
     (script, root, alice, granted)
 }
 
 #[test]
-fn an_expiry_takes_the_keys_unless_a_renewal_came_first() {
-    let (mut script, root, _, granted) = script();
+fn lease_expiry_deletes_the_keys_unless_a_renewal_came_first() {
+    let (mut script, root, _, granted) = script_with_due_lease();
     let renew = Op::LeaseKeepAlive { lease: LEASE };
-    script.done("root", 1, Some(root), renew);
+    script.execute("root", 1, Some(root), renew);
     let renewed = script.index();
     script.expire_lease(LEASE, granted);
     let index = script.index();
-    script.read_at("root", 2, Some(root), keys(), index);
+    script.read_at("root", 2, Some(root), list_lease_keys(), index);
     script.wait_ms(TTL_MS);
     script.expire_lease(LEASE, renewed);
     let index = script.index();
-    script.read_at("root", 2, Some(root), keys(), index);
+    script.read_at("root", 2, Some(root), list_lease_keys(), index);
     script.read_at("root", 2, Some(root), get("/root"), index);
-    script.done("root", 1, Some(root), Op::LeaseRevoke { lease: LEASE });
-    passes(&script.history());
+    script.execute("root", 1, Some(root), Op::LeaseRevoke { lease: LEASE });
+    assert_passes(&script.history());
 }
 
 #[test]
-fn keys_that_outlive_their_lease_are_noticed() {
-    let (mut script, root, _, granted) = script();
+fn reading_keys_of_an_expired_lease_violates_linearizability() {
+    let (mut script, root, _, granted) = script_with_due_lease();
     let index = script.index();
     script.expire_lease(LEASE, granted);
     // The member responds as if the lease still existed.
-    let read = script.invoke("root", 2, Some(root), keys());
-    let told = script.serve(read, index);
+    let read = script.invoke("root", 2, Some(root), list_lease_keys());
+    let response = script.serve(read, index);
     script.events.pop();
     let newest = script.index();
     let _ = script.serve(read, newest);
-    script.end(read, told);
-    breaks(&script.history(), "LIN", &[read], &["lease-time-to-live 7"]);
+    script.respond(read, response);
+    assert_violates(&script.history(), "LIN", &[read], &["lease-time-to-live 7"]);
 }
 
 #[test]
-fn keys_of_a_lease_are_not_for_everybody() {
-    let (mut script, _, alice, _) = script();
+fn listing_a_leases_keys_needs_read_permission() {
+    let (mut script, _, alice, _) = script_with_due_lease();
     let index = script.index();
-    let read = script.invoke("alice", 2, Some(alice), keys());
-    let told = script.serve(read, index);
-    assert_eq!(told, Err(Refusal::PermissionDenied));
+    let read = script.invoke("alice", 2, Some(alice), list_lease_keys());
+    let response = script.serve(read, index);
+    assert_eq!(response, Err(Refusal::PermissionDenied));
     let names = vec!["/root".into()];
     let leaked = Reply {
         ttl: Some(5),
         names,
         ..Reply::default()
     };
-    script.end(read, Ok(leaked));
-    breaks(
+    script.respond(read, Ok(leaked));
+    assert_violates(
         &script.history(),
         "P12",
-        &[read, ENABLED],
+        &[read, AUTH_ENABLE_CALL],
         &["lease-time-to-live 7 with keys"],
     );
 }
 
 #[test]
-fn whoever_may_not_write_its_keys_attaches_nothing_to_a_lease() {
-    let (mut right, _, alice, _) = script();
-    right.done("alice", 1, Some(alice), leased("/app/x"));
-    passes(&right.history());
-    let (mut wrong, _, alice, _) = script();
-    let call = wrong.forced("alice", 1, Some(alice), leased("/app/x"));
-    breaks(
+fn attaching_a_key_needs_write_permission_on_the_leases_other_keys() {
+    let (mut correct, _, alice, _) = script_with_due_lease();
+    correct.execute("alice", 1, Some(alice), put_with_lease("/app/x"));
+    assert_passes(&correct.history());
+    let (mut wrong, _, alice, _) = script_with_due_lease();
+    let call = wrong.force_allow("alice", 1, Some(alice), put_with_lease("/app/x"));
+    assert_violates(
         &wrong.history(),
         "P1",
-        &[call, ENABLED],
+        &[call, AUTH_ENABLE_CALL],
         &["put /app/x with lease 7"],
     );
 }
 
 /// Returns a history in which the lease is renewed once and `ms` milliseconds pass, and the call number of the grant.
 /// The lease then expires if `ends` is set. A fault is active during the wait if `disturbed` is set.
-fn ended_after(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
-    let (mut script, root, ..) = script();
+fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
+    let (mut script, root, ..) = script_with_due_lease();
     script.push(What::Role {
         member: 1,
         term: 1,
         leader: true,
     });
     let renew = Op::LeaseKeepAlive { lease: LEASE };
-    script.done("root", 1, Some(root), renew);
+    script.execute("root", 1, Some(root), renew);
     let renewed = script.index();
     if disturbed {
         let what = "kill n1".into();
@@ -135,28 +135,28 @@ fn ended_after(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
     if ends {
         script.expire_lease(LEASE, renewed);
     }
-    (script.history(), ENABLED + 2)
+    (script.history(), AUTH_ENABLE_CALL + 2)
 }
 
 #[test]
-fn a_lease_lives_for_its_time_and_not_much_longer() {
+fn lease_must_expire_neither_before_its_ttl_nor_long_after() {
     for ms in [TTL_MS, TTL_MS + 1500] {
-        passes(&ended_after(ms, true, false).0);
+        assert_passes(&history_after_renewal(ms, true, false).0);
     }
-    let (early, grant) = ended_after(TTL_MS - 100, true, false);
+    let (early, grant) = history_after_renewal(TTL_MS - 100, true, false);
     let words = ["lease-grant 7", "was ended for its age", "granted for 5 s"];
-    breaks(&early, "P17", &[grant], &words);
+    assert_violates(&early, "P17", &[grant], &words);
     for ends in [true, false] {
-        let (late, grant) = ended_after(TTL_MS + 2500, ends, false);
-        breaks(&late, "P17", &[grant], &["lease-grant 7", "still there"]);
+        let (late, grant) = history_after_renewal(TTL_MS + 2500, ends, false);
+        assert_violates(&late, "P17", &[grant], &["lease-grant 7", "still there"]);
         // The next leader restarts the lease's timer.
-        passes(&ended_after(TTL_MS + 2500, ends, true).0);
+        assert_passes(&history_after_renewal(TTL_MS + 2500, ends, true).0);
     }
 }
 
 #[test]
-fn an_expiry_that_members_decide_differently_is_noticed() {
-    let (mut script, _, _, granted) = script();
+fn lease_expiry_that_members_decide_differently_violates_p9() {
+    let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
     for event in &mut history.events {
@@ -166,12 +166,12 @@ fn an_expiry_that_members_decide_differently_is_noticed() {
             applied.decision = "permission denied".into();
         }
     }
-    breaks(&history, "P9", &[], &["n1 and n2 differ", "decision"]);
+    assert_violates(&history, "P9", &[], &["n1 and n2 differ", "decision"]);
 }
 
 #[test]
-fn an_expiry_that_names_no_lease_leaves_the_rest_undecided() {
-    let (mut script, _, _, granted) = script();
+fn lease_expiry_without_a_lease_id_is_undecided() {
+    let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
     for event in &mut history.events {
@@ -181,17 +181,17 @@ fn an_expiry_that_names_no_lease_leaves_the_rest_undecided() {
             applied.lease = None;
         }
     }
-    is_undecided(&history, "names no lease");
+    assert_undecided(&history, "names no lease");
 }
 
 /// The clients' calls do not reveal when a lease expired, so leases cannot be checked without the members' records.
 #[test]
-fn without_the_members_records_leases_are_not_judged() {
-    let (script, ..) = script();
+fn leases_are_undecided_without_member_records() {
+    let (script, ..) = script_with_due_lease();
     let mut history = script.history();
     let is_seen = |what: &What| matches!(what, What::Invoke { .. } | What::Return { .. });
     history.events.retain(|event| is_seen(&event.what));
-    is_undecided(&history, "is about leases");
+    assert_undecided(&history, "is about leases");
     for event in &mut history.events {
         if let What::Return { outcome, .. } = &mut event.what {
             *outcome = Outcome::Unknown {
@@ -200,5 +200,5 @@ fn without_the_members_records_leases_are_not_judged() {
             };
         }
     }
-    is_undecided(&history, "is about leases");
+    assert_undecided(&history, "is about leases");
 }

@@ -1,20 +1,20 @@
 //! Tests of the checker: scripted histories for each property, generated correct histories, and incorrect mutations of
 //! those.
 
-mod alone;
+mod client_only;
 mod decisions;
 mod defects;
 mod generated;
 mod leases;
-mod local;
 mod logins;
 mod mutations;
 mod properties;
 mod reads;
 mod retention;
 mod script;
+mod serializable_reads;
 mod snapshots;
-mod standstill;
+mod stalls;
 mod startup;
 mod tokens;
 mod watches;
@@ -25,14 +25,14 @@ use crate::verdict::{Verdict, VerdictKind};
 
 /// Asserts that the verdict is `Ok`.
 #[track_caller]
-fn passes(history: &History) {
+fn assert_passes(history: &History) {
     assert_eq!(verdict_of(history), Verdict::ok());
 }
 
 /// Asserts that the verdict is a violation of `property` with exactly these `calls`, and that its message contains all
 /// of `words`.
 #[track_caller]
-fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
+fn assert_violates(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     assert_eq!(verdict.property.as_deref(), Some(property), "{verdict:?}");
@@ -53,7 +53,7 @@ fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
 
 /// Asserts that the verdict is `Undecided` and that its message contains `words`.
 #[track_caller]
-fn is_undecided(history: &History, words: &str) {
+fn assert_undecided(history: &History, words: &str) {
     let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict:?}");
     assert!(verdict.sentence.contains(words), "{verdict:?}");

@@ -1,9 +1,9 @@
 //! Mutation tests: the checker must reject a correct history after one change that makes it incorrect. Changes that no
 //! client could observe are skipped, because the history may still be correct.
 
-use super::generated::{RULES, Random, Run, is_rejected};
+use super::generated::{HistoryGenerator, RULES, TestRng, assert_rejected};
 use super::script::refused;
-use crate::model::{Ending, Model, Refusal};
+use crate::model::{InvalidationCause, ReferenceModel, Refusal};
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,28 +14,28 @@ const RUNS: u64 = 40;
 const CALLS_MAX: u64 = 2000;
 
 /// Function that applies one mutation to a history. It returns `false` if the history has nothing to mutate.
-type Mutation = fn(&mut Random, &mut History) -> bool;
+type Mutation = fn(&mut TestRng, &mut History) -> bool;
 
 const MUTATIONS: [(&str, Mutation); 8] = [
-    ("another value", another_value),
-    ("another revision", another_revision),
+    ("another value", change_value),
+    ("another revision", change_revision),
     ("a dropped expiry", drop_expiry),
-    ("a dead token that works", wake_token),
+    ("a dead token that works", accept_invalid_token),
     ("exchanged tokens", exchange_tokens),
-    ("another local answer", another_local_answer),
-    ("a refused local read", refuse_local_read),
+    ("another local answer", change_serializable_read),
+    ("a refused local read", deny_serializable_read),
     ("an expiry too early", expire_early),
 ];
 
 #[test]
-fn a_history_with_one_thing_wrong_is_rejected() {
+fn every_mutation_of_a_correct_history_is_rejected() {
     let mut made: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..RUNS {
-        let right = Run::generate(seed);
+        let correct = HistoryGenerator::generate(seed);
         for (name, mutate) in MUTATIONS {
-            let mut history = right.clone();
-            if mutate(&mut Random(seed), &mut history) {
-                is_rejected(&history, name, seed);
+            let mut history = correct.clone();
+            if mutate(&mut TestRng(seed), &mut history) {
+                assert_rejected(&history, name, seed);
                 *made.entry(name).or_default() += 1;
             }
         }
@@ -46,7 +46,7 @@ fn a_history_with_one_thing_wrong_is_rejected() {
 }
 
 /// Returns a random element of `choices`, or `None` if it is empty.
-fn pick<T>(random: &mut Random, mut choices: Vec<T>) -> Option<T> {
+fn pick<T>(random: &mut TestRng, mut choices: Vec<T>) -> Option<T> {
     if choices.is_empty() {
         return None;
     }
@@ -119,29 +119,31 @@ fn change_reply(outcome: Option<&mut Outcome>, change: impl FnOnce(&mut Reply)) 
     true
 }
 
-fn another_value(random: &mut Random, history: &mut History) -> bool {
-    let shown = replies(history, |op, reply| !is_local(op) && !reply.kvs.is_empty());
-    change_reply(pick(random, shown), |reply| {
+fn change_value(random: &mut TestRng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| !is_local(op) && !reply.kvs.is_empty());
+    change_reply(pick(random, candidates), |reply| {
         reply.kvs[0].value = "another".into();
     })
 }
 
-fn another_revision(random: &mut Random, history: &mut History) -> bool {
-    let told = replies(history, |op, reply| {
+fn change_revision(random: &mut TestRng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| {
         matches!(op, Op::Put { .. } | Op::Get { .. }) && !is_local(op) && reply.revision > 0
     });
     let up = random.chance(50);
-    change_reply(pick(random, told), |reply| {
+    change_reply(pick(random, candidates), |reply| {
         reply.revision += if up { 1 } else { -1 };
     })
 }
 
-fn another_local_answer(random: &mut Random, history: &mut History) -> bool {
-    let shown = replies(history, |op, reply| is_local(op) && !reply.kvs.is_empty());
-    change_reply(pick(random, shown), |reply| reply.kvs[0].mod_revision -= 1)
+fn change_serializable_read(random: &mut TestRng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| is_local(op) && !reply.kvs.is_empty());
+    change_reply(pick(random, candidates), |reply| {
+        reply.kvs[0].mod_revision -= 1
+    })
 }
 
-fn refuse_local_read(random: &mut Random, history: &mut History) -> bool {
+fn deny_serializable_read(random: &mut TestRng, history: &mut History) -> bool {
     let allowed = replies(history, |op, _| is_local(op));
     match pick(random, allowed) {
         Some(outcome) => {
@@ -153,12 +155,12 @@ fn refuse_local_read(random: &mut Random, history: &mut History) -> bool {
 }
 
 /// Removes the token from an expiry entry, where that expiry is the only justification for a later invalid-token error.
-fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
+fn drop_expiry(random: &mut TestRng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
-    let right = replay(&entries, &calls);
+    let correct = replay(&entries, &calls);
     let mut visible = Vec::new();
     for (at, (expiry, _)) in entries.iter().enumerate() {
-        let Some(login) = expired_by(&right, expiry) else {
+        let Some(login) = expired_by(&correct, expiry) else {
             continue;
         };
         let mut changed = entries.clone();
@@ -179,8 +181,8 @@ fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
 fn replay(
     entries: &[(Applied, u64)],
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
-) -> BTreeMap<u64, Model> {
-    let mut model = Model::with_rules(RULES);
+) -> BTreeMap<u64, ReferenceModel> {
+    let mut model = ReferenceModel::with_rules(RULES);
     let mut states = BTreeMap::new();
     for (entry, call) in entries {
         let index = entry.index;
@@ -203,13 +205,13 @@ fn replay(
 }
 
 /// Returns the login whose token `entry` expired.
-fn expired_by(states: &BTreeMap<u64, Model>, entry: &Applied) -> Option<u64> {
+fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
         let token = model.token(*login)?;
-        let end = token.end?;
+        let end = token.invalidation?;
         let named = entry.tokens.first()?.login_index == token.index;
-        (named && end.index == entry.index && end.why == Ending::Expired).then_some(())
+        (named && end.index == entry.index && end.cause == InvalidationCause::Expired).then_some(())
     };
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
@@ -219,7 +221,7 @@ fn expired_by(states: &BTreeMap<u64, Model>, entry: &Applied) -> Option<u64> {
 fn is_refused_while_alive(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
-    states: &BTreeMap<u64, Model>,
+    states: &BTreeMap<u64, ReferenceModel>,
     login: u64,
     from: u64,
 ) -> bool {
@@ -232,17 +234,17 @@ fn is_refused_while_alive(
         What::Return { call, outcome } if applied >= from => {
             calls[call].0 == Some(login)
                 && *outcome == refused(Refusal::InvalidToken)
-                && states[&applied].is_alive(login)
+                && states[&applied].is_token_valid(login)
         }
         _ => false,
     })
 }
 
 /// Accepts an entry that was rejected for an invalid token.
-fn wake_token(random: &mut Random, history: &mut History) -> bool {
+fn accept_invalid_token(random: &mut TestRng, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
-    let dead = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
-    let Some((entry, call)) = pick(random, dead.collect()) else {
+    let rejected = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
+    let Some((entry, call)) = pick(random, rejected.collect()) else {
         return false;
     };
     change_entry(history, entry.index, |applied| {
@@ -262,7 +264,7 @@ fn wake_token(random: &mut Random, history: &mut History) -> bool {
 }
 
 /// Swaps the tokens of two accepted calls whose entries name different users.
-fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
+fn exchange_tokens(random: &mut TestRng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
     let named: Vec<(Applied, u64)> = entries
@@ -287,7 +289,7 @@ fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
 }
 
 /// Makes an outdated expiry entry take effect, less than one TTL after the token's last refresh.
-fn expire_early(random: &mut Random, history: &mut History) -> bool {
+fn expire_early(random: &mut TestRng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();
     for (number, (expiry, _)) in entries.iter().enumerate() {
@@ -301,7 +303,9 @@ fn expire_early(random: &mut Random, history: &mut History) -> bool {
             continue;
         };
         let reported = states[&expiry.index].token(login).unwrap().refreshed_at;
-        if at(history, expiry.index) < at(history, reported) + RULES.ttl_ms * 1000 {
+        if first_applied_us(history, expiry.index)
+            < first_applied_us(history, reported) + RULES.ttl_ms * 1000
+        {
             early.push(expiry.index);
         }
     }
@@ -315,7 +319,7 @@ fn expire_early(random: &mut Random, history: &mut History) -> bool {
 }
 
 /// Returns the time at which the entry at `index` was first applied, in microseconds.
-fn at(history: &History, index: u64) -> u64 {
+fn first_applied_us(history: &History, index: u64) -> u64 {
     let mut events = history.events.iter();
     let first =
         events.find(|e| matches!(&e.what, What::Applied(applied) if applied.index == index));

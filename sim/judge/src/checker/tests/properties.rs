@@ -2,7 +2,7 @@
 //! administration (P16) and disclosure through transactions (P12).
 
 use super::script::*;
-use super::{breaks, passes};
+use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Compare, GrantKind, History, Op, Operand, Reply, What};
 
@@ -29,22 +29,22 @@ fn write(key: &str) -> Op {
 
 /// Returns a script in which alice holds `grants` in addition to `/app/`, her login, and the calls that made the
 /// grants.
-fn granted(grants: &[(&str, &str)]) -> (Script, u64, Vec<u64>) {
-    let (mut script, root) = Script::with_auth();
-    let given = grants.iter().map(|(key, end)| {
+fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>) {
+    let (mut script, root) = HistoryScript::with_auth();
+    let grant_calls = grants.iter().map(|(key, end)| {
         let op = grant("app", GrantKind::Readwrite, key, end);
-        script.done("root", 1, Some(root), op)
+        script.execute("root", 1, Some(root), op)
     });
-    let given = given.collect();
+    let grant_calls = grant_calls.collect();
     let alice = script.log_in("alice", 2, "alice", "old");
-    (script, alice, given)
+    (script, alice, grant_calls)
 }
 
-/// Number of the call that enables auth in [`Script::with_auth`].
-const ENABLING: u64 = 7;
+/// Number of the call that enables auth in [`HistoryScript::with_auth`].
+const AUTH_ENABLE_CALL: u64 = 7;
 
 #[test]
-fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
+fn call_wrongly_allowed_at_a_range_boundary_violates_p14() {
     let edges: [(&[(&str, &str)], Op); 4] = [
         (&[], write("/app0")),
         (&[("a", "c"), ("d", "f")], range("b", "e")),
@@ -52,33 +52,33 @@ fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
         (&[("a", "c")], write("c")),
     ];
     for (grants, op) in edges {
-        let (mut script, alice, _) = granted(grants);
-        let call = script.forced("alice", 2, Some(alice), op);
+        let (mut script, alice, _) = script_with_grants(grants);
+        let call = script.force_allow("alice", 2, Some(alice), op);
         let words = ["alice may only readwrite /app/", "does not cover that"];
-        breaks(&script.history(), "P14", &[call, ENABLING], &words);
+        assert_violates(&script.history(), "P14", &[call, AUTH_ENABLE_CALL], &words);
     }
     // A key far from every boundary is not a range error.
-    let (mut script, alice, _) = granted(&[("a", "c")]);
-    let call = script.forced("alice", 2, Some(alice), write("z"));
-    breaks(
+    let (mut script, alice, _) = script_with_grants(&[("a", "c")]);
+    let call = script.force_allow("alice", 2, Some(alice), write("z"));
+    assert_violates(
         &script.history(),
         "P1",
-        &[call, ENABLING],
+        &[call, AUTH_ENABLE_CALL],
         &["no permission"],
     );
     // A permission that was revoked is not a range error either.
-    let (mut script, root) = Script::with_auth();
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let op = grant("app", GrantKind::Readwrite, "/app0", "");
-    script.done("root", 1, Some(root), op);
+    script.execute("root", 1, Some(root), op);
     let op = Op::RevokePermission {
         role: "app".into(),
         key: "/app0".into(),
         range_end: "".into(),
     };
-    let revocation = script.done("root", 1, Some(root), op);
-    let call = script.forced("alice", 2, Some(alice), write("/app0"));
-    breaks(
+    let revocation = script.execute("root", 1, Some(root), op);
+    let call = script.force_allow("alice", 2, Some(alice), write("/app0"));
+    assert_violates(
         &script.history(),
         "P2",
         &[call, revocation],
@@ -87,7 +87,7 @@ fn too_much_allowed_at_an_edge_is_wrong_arithmetic() {
 }
 
 #[test]
-fn too_little_allowed_at_an_edge_is_wrong_arithmetic() {
+fn call_wrongly_denied_at_a_range_boundary_violates_p14() {
     let edges: [(&[(&str, &str)], Op); 3] = [
         // The cases: two adjoining grants, an unbounded grant, and a single key that adjoins a range.
         (&[("a", "c"), ("c", "e")], range("b", "d")),
@@ -95,52 +95,62 @@ fn too_little_allowed_at_an_edge_is_wrong_arithmetic() {
         (&[("/app0", "")], write("/app0")),
     ];
     for (grants, op) in edges {
-        let (mut script, alice, given) = granted(grants);
-        let call = script.denied("alice", Some(alice), op, Refusal::PermissionDenied);
-        let calls = [call, *given.last().unwrap()];
-        breaks(&script.history(), "P14", &calls, &["which covers that"]);
+        let (mut script, alice, grant_calls) = script_with_grants(grants);
+        let call = script.force_deny("alice", Some(alice), op, Refusal::PermissionDenied);
+        let calls = [call, *grant_calls.last().unwrap()];
+        assert_violates(&script.history(), "P14", &calls, &["which covers that"]);
     }
     // If the member has not applied the grant, the cause may be lag and not a range error.
-    let (mut script, root) = Script::with_auth();
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     script.lagging.insert(1);
     let op = grant("app", GrantKind::Readwrite, "x", "\0");
-    let given = script.done("root", 2, Some(root), op);
-    let call = script.denied("alice", Some(alice), write("y"), Refusal::PermissionDenied);
-    breaks(&script.history(), "P3", &[call, given], &["had the right"]);
+    let grant_calls = script.execute("root", 2, Some(root), op);
+    let call = script.force_deny("alice", Some(alice), write("y"), Refusal::PermissionDenied);
+    assert_violates(
+        &script.history(),
+        "P3",
+        &[call, grant_calls],
+        &["had the right"],
+    );
 }
 
 #[test]
-fn a_new_role_does_not_belong_to_the_holders_of_the_old_one() {
-    let (mut script, root) = Script::with_auth();
+fn recreated_role_is_not_inherited_by_its_former_holders() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let role = || crate::text::Text::from("app");
     let root = Some(root);
-    let deleted = script.done("root", 1, root, Op::RoleDelete { role: role() });
-    let again = script.done("root", 1, root, Op::RoleAdd { role: role() });
+    let deleted = script.execute("root", 1, root, Op::RoleDelete { role: role() });
+    let recreated = script.execute("root", 1, root, Op::RoleAdd { role: role() });
     let op = grant("app", GrantKind::Readwrite, "/app/", "/app0");
-    script.done("root", 1, root, op);
-    let call = script.forced("alice", 2, Some(alice), write("/app/x"));
+    script.execute("root", 1, root, op);
+    let call = script.force_allow("alice", 2, Some(alice), write("/app/x"));
     let words = ["alice had lost that when", "brings nothing back"];
-    breaks(&script.history(), "P15", &[call, deleted, again], &words);
+    assert_violates(
+        &script.history(),
+        "P15",
+        &[call, deleted, recreated],
+        &words,
+    );
 }
 
 #[test]
-fn a_new_user_does_not_have_the_old_ones_roles() {
-    let (mut script, root) = Script::with_auth();
+fn recreated_user_does_not_inherit_its_former_roles() {
+    let (mut script, root) = HistoryScript::with_auth();
     let root = Some(root);
-    let deleted = script.done("root", 1, root, user_delete("alice"));
-    let again = script.done("root", 1, root, user_add("alice", "old"));
+    let deleted = script.execute("root", 1, root, user_delete("alice"));
+    let recreated = script.execute("root", 1, root, user_add("alice", "old"));
     let alice = script.log_in("alice", 2, "alice", "old");
-    let call = script.forced("alice", 2, Some(alice), write("/app/x"));
-    breaks(&script.history(), "P15", &[call, deleted, again], &[]);
+    let call = script.force_allow("alice", 2, Some(alice), write("/app/x"));
+    assert_violates(&script.history(), "P15", &[call, deleted, recreated], &[]);
 }
 
 #[test]
-fn a_deleted_role_is_not_listed_and_can_be_granted_again() {
-    let (mut script, root) = Script::with_auth();
+fn deleted_role_is_not_listed_and_can_be_granted_again() {
+    let (mut script, root) = HistoryScript::with_auth();
     let root = Some(root);
-    script.done("root", 1, root, Op::RoleDelete { role: "app".into() });
+    script.execute("root", 1, root, Op::RoleDelete { role: "app".into() });
     let user = Op::UserGet {
         user: "alice".into(),
     };
@@ -148,19 +158,19 @@ fn a_deleted_role_is_not_listed_and_can_be_granted_again() {
     let index = script.index();
     let mut reply = script.serve(call, index).unwrap();
     reply.names.push("app".into());
-    script.end(call, Ok(reply));
-    breaks(
+    script.respond(call, Ok(reply));
+    assert_violates(
         &script.history(),
         "P15",
         &[call],
         &["was answered with app"],
     );
 
-    let (mut script, root) = Script::with_auth();
+    let (mut script, root) = HistoryScript::with_auth();
     let root = Some(root);
-    script.done("root", 1, root, Op::RoleDelete { role: "app".into() });
-    script.done("root", 1, root, Op::RoleAdd { role: "app".into() });
-    let call = script.done("root", 1, root, grant_role("alice", "app"));
+    script.execute("root", 1, root, Op::RoleDelete { role: "app".into() });
+    script.execute("root", 1, root, Op::RoleAdd { role: "app".into() });
+    let call = script.execute("root", 1, root, grant_role("alice", "app"));
     let revision = script.model().accounts().revision();
     let mut history = script.history();
     for event in &mut history.events {
@@ -170,11 +180,11 @@ fn a_deleted_role_is_not_listed_and_can_be_granted_again() {
             applied.auth_revision -= 1;
         }
     }
-    breaks(&history, "P15", &[call], &["auth revision was"]);
+    assert_violates(&history, "P15", &[call], &["auth revision was"]);
 }
 
 #[test]
-fn root_stays_root_while_auth_is_on() {
+fn root_must_exist_with_role_root_while_auth_is_enabled() {
     let ops = [
         user_delete("root"),
         revoke_role("root", "root"),
@@ -183,79 +193,88 @@ fn root_stays_root_while_auth_is_on() {
         },
     ];
     for op in ops {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = HistoryScript::with_auth();
         let call = script.invoke("root", 1, Some(root), op);
         let request = script.propose(call);
         let revision = script.model().accounts().revision();
         let _ = script.commit_as(request, revision, Ok(Reply::default()));
-        script.end(call, Ok(Reply::default()));
-        breaks(&script.history(), "P16", &[call], &["root must be there"]);
+        script.respond(call, Ok(Reply::default()));
+        assert_violates(&script.history(), "P16", &[call], &["root must be there"]);
     }
     // The call is rejected, but with the wrong error.
-    let (mut script, _) = Script::with_auth();
+    let (mut script, _) = HistoryScript::with_auth();
     let op = user_delete("root");
-    let call = script.denied("ada", None, op, Refusal::InvalidManagement);
+    let call = script.force_deny("ada", None, op, Refusal::InvalidManagement);
     let words = ["should have been refused with `user name is empty`"];
-    breaks(&script.history(), "P1", &[call], &words);
+    assert_violates(&script.history(), "P1", &[call], &words);
 
-    let mut script = Script::new();
-    let call = script.forced("root", 1, None, Op::AuthEnable {});
-    breaks(&script.history(), "P16", &[call], &["root must be there"]);
+    let mut script = HistoryScript::new();
+    let call = script.force_allow("root", 1, None, Op::AuthEnable {});
+    assert_violates(&script.history(), "P16", &[call], &["root must be there"]);
 }
 
 #[test]
-fn who_never_was_an_administrator_must_not_administer() {
-    let (mut script, _) = Script::with_auth();
+fn admin_call_by_a_user_who_never_was_an_admin_violates_p16() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let call = script.forced("alice", 2, Some(alice), user_add("eve", "e"));
-    breaks(
+    let call = script.force_allow("alice", 2, Some(alice), user_add("eve", "e"));
+    assert_violates(
         &script.history(),
         "P16",
-        &[call, ENABLING],
+        &[call, AUTH_ENABLE_CALL],
         &["no permission"],
     );
 
     // For a user whose admin role was revoked, the violation is P2.
-    let (mut script, root) = Script::with_auth();
-    script.done("root", 1, Some(root), grant_role("alice", "root"));
+    let (mut script, root) = HistoryScript::with_auth();
+    script.execute("root", 1, Some(root), grant_role("alice", "root"));
     let alice = script.log_in("alice", 2, "alice", "old");
-    let taken = script.done("root", 1, Some(root), revoke_role("alice", "root"));
-    let call = script.forced("alice", 2, Some(alice), user_add("eve", "e"));
-    breaks(&script.history(), "P2", &[call, taken], &["no permission"]);
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "root"));
+    let call = script.force_allow("alice", 2, Some(alice), user_add("eve", "e"));
+    assert_violates(
+        &script.history(),
+        "P2",
+        &[call, revocation],
+        &["no permission"],
+    );
 }
 
 #[test]
-fn everybody_may_see_their_own_roles() {
-    let (mut script, _) = Script::with_auth();
+fn denying_users_their_own_role_list_violates_p16() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let user = "alice".into();
     let call = script.invoke("alice", 2, Some(alice), Op::UserGet { user });
     let index = script.index();
     let _ = script.serve(call, index);
-    script.end(call, Err(Refusal::PermissionDenied));
-    breaks(&script.history(), "P16", &[call], &["had the right"]);
+    script.respond(call, Err(Refusal::PermissionDenied));
+    assert_violates(&script.history(), "P16", &[call], &["had the right"]);
 }
 
 /// Returns a history in which the given user, or an anonymous caller for an empty name, makes a call without a log
 /// entry and gets the given response. Also returns the call's number.
-fn asked(who: &str, op: Op, told: Result<Reply, Refusal>) -> (History, u64) {
-    let (mut script, root) = Script::with_auth();
-    let token = match who {
+fn history_with_response(
+    user_name: &str,
+    op: Op,
+    response: Result<Reply, Refusal>,
+) -> (History, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
+    let token = match user_name {
         "" => None,
         "root" => Some(root),
         user => Some(script.log_in(user, 2, user, "old")),
     };
-    let call = script.invoke(who, 2, token, op);
+    let call = script.invoke(user_name, 2, token, op);
     let index = script.index();
     let _ = script.serve(call, index);
-    script.end(call, told);
+    script.respond(call, response);
     (script.history(), call)
 }
 
 const MOVE_LEADER: Op = Op::MoveLeader { to: 2 };
 
 #[test]
-fn whoever_has_a_name_may_look_and_administrators_may_act() {
+fn cluster_queries_need_a_user_and_maintenance_needs_an_admin() {
     let done = Ok(Reply::default());
     let rows = [
         ("root", MOVE_LEADER, done.clone()),
@@ -274,13 +293,13 @@ fn whoever_has_a_name_may_look_and_administrators_may_act() {
         ("", Op::Defragment {}, Err(Refusal::UserEmpty)),
         ("", Op::Alarms {}, Err(Refusal::UserEmpty)),
     ];
-    for (who, op, told) in rows {
-        passes(&asked(who, op, told).0);
+    for (user_name, op, response) in rows {
+        assert_passes(&history_with_response(user_name, op, response).0);
     }
 }
 
 #[test]
-fn who_may_look_after_the_cluster_is_no_other_and_no_fewer() {
+fn wrong_access_decision_for_a_maintenance_call_is_a_violation() {
     let done = Ok(Reply::default());
     let rows = [
         (
@@ -318,21 +337,21 @@ fn who_may_look_after_the_cluster_is_no_other_and_no_fewer() {
             "alice had the right",
         ),
     ];
-    for (who, op, told, property, words) in rows {
+    for (user_name, op, response, property, words) in rows {
         let depends_on_auth = matches!(op, Op::MoveLeader { .. } | Op::Defragment {});
-        let (history, call) = asked(who, op, told);
-        let calls = [call, ENABLING];
+        let (history, call) = history_with_response(user_name, op, response);
+        let calls = [call, AUTH_ENABLE_CALL];
         let named = if depends_on_auth {
             &calls[..]
         } else {
             &calls[..1]
         };
-        breaks(&history, property, named, &[words]);
+        assert_violates(&history, property, named, &[words]);
     }
 }
 
 #[test]
-fn what_a_transaction_gives_away_depends_on_what_its_caller_lacks() {
+fn property_of_a_wrong_transaction_depends_on_the_missing_permission() {
     let nested = |op: Op| Op::Txn {
         compare: vec![],
         success: vec![Op::Txn {
@@ -361,8 +380,8 @@ fn what_a_transaction_gives_away_depends_on_what_its_caller_lacks() {
         ("P14", compare(0)),
     ];
     for (property, op) in rows {
-        let (mut script, alice, _) = granted(&[]);
-        let call = script.forced("alice", 2, Some(alice), op);
-        breaks(&script.history(), property, &[call, ENABLING], &[]);
+        let (mut script, alice, _) = script_with_grants(&[]);
+        let call = script.force_allow("alice", 2, Some(alice), op);
+        assert_violates(&script.history(), property, &[call, AUTH_ENABLE_CALL], &[]);
     }
 }

@@ -2,71 +2,71 @@
 //! single index of its member.
 
 use super::script::*;
-use super::{breaks, is_undecided, passes};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Reply};
 
 #[test]
-fn a_linearizable_read_must_not_be_old() {
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
+fn linearizable_read_must_not_be_stale() {
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
     let old = script.index();
-    let write = script.done("a", 1, None, put("x", "2"));
+    let write = script.execute("a", 1, None, put("x", "2"));
     let read = script.read_at("b", 2, None, get("x"), old);
     let words = [
         "from the state at index 2",
         "put x on n1",
         "stands at index 3",
     ];
-    breaks(&script.history(), "LIN", &[read, write], &words);
+    assert_violates(&script.history(), "LIN", &[read, write], &words);
 }
 
 #[test]
-fn a_read_that_overlaps_a_write_may_stand_on_either_side() {
+fn read_concurrent_with_a_write_may_see_either_value() {
     for index in [2, 3] {
-        let mut script = Script::new();
-        script.done("a", 1, None, put("x", "1"));
+        let mut script = HistoryScript::new();
+        script.execute("a", 1, None, put("x", "1"));
         let read = script.invoke("b", 2, None, get("x"));
-        script.done("a", 1, None, put("x", "2"));
+        script.execute("a", 1, None, put("x", "2"));
         let answer = script.serve(read, index);
-        script.end(read, answer);
-        passes(&script.history());
+        script.respond(read, answer);
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn reads_do_not_go_back() {
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
+fn linearizable_reads_must_be_monotonic() {
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
     let slow = script.invoke("a", 1, None, put("x", "2"));
     let request = script.propose(slow);
     let answer = script.commit(request);
     let new = script.read_at("b", 1, None, get("x"), 3);
     let old = script.read_at("b", 2, None, get("x"), 2);
-    script.end(slow, answer);
-    breaks(&script.history(), "LIN", &[old, new], &["get x"]);
+    script.respond(slow, answer);
+    assert_violates(&script.history(), "LIN", &[old, new], &["get x"]);
 }
 
 #[test]
-fn an_old_view_must_not_hide_a_revocation() {
-    let (mut script, root) = Script::with_auth();
+fn stale_view_must_not_hide_a_revocation() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let read = script.read_at("alice", 2, Some(alice), get("/app/x"), old);
     let words = ["root revoke-role alice app", "acknowledged at"];
-    breaks(&script.history(), "P2", &[read, revocation], &words);
+    assert_violates(&script.history(), "P2", &[read, revocation], &words);
 }
 
 #[test]
-fn an_old_view_must_not_hide_a_grant() {
-    let (mut script, root) = Script::with_auth();
-    script.done("root", 1, Some(root), user_add("bob", "b"));
+fn stale_view_must_not_hide_a_grant() {
+    let (mut script, root) = HistoryScript::with_auth();
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
     let bob = script.log_in("bob", 2, "bob", "b");
     let old = script.index();
-    let grant = script.done("root", 1, Some(root), grant_role("bob", "app"));
+    let grant = script.execute("root", 1, Some(root), grant_role("bob", "app"));
     let read = script.read_at("bob", 2, Some(bob), get("/app/x"), old);
-    breaks(
+    assert_violates(
         &script.history(),
         "P3",
         &[read, grant],
@@ -75,13 +75,13 @@ fn an_old_view_must_not_hide_a_grant() {
 }
 
 #[test]
-fn an_old_view_must_not_hide_a_password_change() {
-    let (mut script, root) = Script::with_auth();
+fn stale_view_must_not_hide_a_password_change() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
-    let change = script.done("root", 1, Some(root), change_password("alice", "new"));
+    let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
     let read = script.read_at("alice", 2, Some(alice), get("/app/x"), old);
-    breaks(
+    assert_violates(
         &script.history(),
         "P6",
         &[read, alice, change],
@@ -90,34 +90,34 @@ fn an_old_view_must_not_hide_a_password_change() {
 }
 
 #[test]
-fn a_local_read_may_be_old_but_must_be_of_one_index() {
-    let (mut script, root) = Script::with_auth();
+fn serializable_read_may_be_stale_if_it_matches_one_index() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    script.done("alice", 2, Some(alice), put("/app/x", "1"));
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
     script.lagging.insert(3);
     let old = script.index();
-    script.done("alice", 2, Some(alice), put("/app/x", "2"));
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("alice", 2, Some(alice), put("/app/x", "2"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.read_at("alice", 3, Some(alice), local_get("/app/x"), old);
     script.catch_up(3);
     let index = script.index();
     script.read_at("alice", 3, Some(alice), local_get("/app/x"), index);
     assert!(revocation > alice);
-    passes(&script.history());
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_local_read_must_not_mix_old_rights_with_new_data() {
-    let (mut script, root) = Script::with_auth();
+fn serializable_read_must_not_combine_old_permissions_with_new_data() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-    script.done("root", 1, Some(root), put("/app/x", "secret"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("root", 1, Some(root), put("/app/x", "secret"));
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
     let index = script.index();
     let _ = script.serve(call, index);
     let reply = script.model().clone().perform(0, &local_get("/app/x"));
-    script.end(call, Ok(reply));
-    breaks(
+    script.respond(call, Ok(reply));
+    assert_violates(
         &script.history(),
         "P4",
         &[call, revocation],
@@ -126,26 +126,26 @@ fn a_local_read_must_not_mix_old_rights_with_new_data() {
 }
 
 #[test]
-fn a_member_does_not_go_back_for_local_reads_even_after_a_restart() {
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
-    script.done("a", 1, None, put("x", "2"));
+fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
+    script.execute("a", 1, None, put("x", "2"));
     script.read_at("b", 3, None, local_get("x"), 3);
     let back = script.read_at("b", 3, None, local_get("x"), 2);
-    breaks(
+    assert_violates(
         &script.history(),
         "P4",
         &[back],
         &["had answered from index 3"],
     );
 
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
-    script.done("a", 1, None, put("x", "2"));
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
+    script.execute("a", 1, None, put("x", "2"));
     script.read_at("b", 3, None, local_get("x"), 3);
     script.restart(3, 2);
     let back = script.read_at("b", 3, None, local_get("x"), 2);
-    breaks(
+    assert_violates(
         &script.history(),
         "P4",
         &[back],
@@ -154,11 +154,11 @@ fn a_member_does_not_go_back_for_local_reads_even_after_a_restart() {
 }
 
 #[test]
-fn calls_that_cross_a_restart_do_not_go_back_either() {
+fn reads_in_flight_during_a_restart_must_be_monotonic() {
     let twice_written = || {
-        let mut script = Script::new();
-        script.done("a", 1, None, put("x", "1"));
-        script.done("a", 1, None, put("x", "2"));
+        let mut script = HistoryScript::new();
+        script.execute("a", 1, None, put("x", "1"));
+        script.execute("a", 1, None, put("x", "2"));
         script
     };
     // The read is sent before the member restarts, and served after the restart.
@@ -167,8 +167,8 @@ fn calls_that_cross_a_restart_do_not_go_back_either() {
     let call = script.invoke("b", 3, None, local_get("x"));
     script.restart(3, 2);
     let answer = script.serve(call, 2);
-    script.end(call, answer);
-    breaks(
+    script.respond(call, answer);
+    assert_violates(
         &script.history(),
         "P4",
         &[call],
@@ -179,9 +179,9 @@ fn calls_that_cross_a_restart_do_not_go_back_either() {
     let call = script.invoke("b", 3, None, local_get("x"));
     let answer = script.serve(call, 3);
     script.restart(3, 2);
-    script.end(call, answer);
+    script.respond(call, answer);
     let back = script.read_at("c", 3, None, local_get("x"), 2);
-    breaks(
+    assert_violates(
         &script.history(),
         "P4",
         &[back],
@@ -190,12 +190,12 @@ fn calls_that_cross_a_restart_do_not_go_back_either() {
 }
 
 #[test]
-fn a_member_cannot_answer_from_what_it_has_not_applied() {
-    let mut script = Script::new();
+fn member_must_not_serve_an_index_that_it_has_not_applied() {
+    let mut script = HistoryScript::new();
     script.lagging.insert(3);
-    script.done("a", 1, None, put("x", "1"));
+    script.execute("a", 1, None, put("x", "1"));
     let call = script.read_at("b", 3, None, get("x"), 2);
-    breaks(
+    assert_violates(
         &script.history(),
         "P4",
         &[call],
@@ -204,23 +204,23 @@ fn a_member_cannot_answer_from_what_it_has_not_applied() {
 }
 
 #[test]
-fn wrong_content_is_found() {
-    let mut script = Script::new();
-    script.done("a", 1, None, put("x", "1"));
+fn read_with_wrong_content_violates_linearizability() {
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
     let call = script.invoke("b", 2, None, get("x"));
     let _ = script.serve(call, 2);
     let reply = Reply {
         revision: 2,
         ..Reply::default()
     };
-    script.end(call, Ok(reply));
+    script.respond(call, Ok(reply));
     let words = ["was answered with revision 2", "x=1 of revision 2, count 1"];
-    breaks(&script.history(), "LIN", &[call], &words);
+    assert_violates(&script.history(), "LIN", &[call], &words);
 }
 
 #[test]
-fn a_read_beyond_the_callers_rights_is_found() {
-    let (mut script, _) = Script::with_auth();
+fn read_without_permission_violates_p12() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), get("/other"));
     let index = script.index();
@@ -230,8 +230,8 @@ fn a_read_beyond_the_callers_rights_is_found() {
         revision,
         ..Reply::default()
     };
-    script.end(call, Ok(reply));
-    breaks(
+    script.respond(call, Ok(reply));
+    assert_violates(
         &script.history(),
         "P12",
         &[call, 7],
@@ -240,72 +240,72 @@ fn a_read_beyond_the_callers_rights_is_found() {
 }
 
 #[test]
-fn a_refusal_without_a_view_needs_a_reason_within_the_call() {
+fn rejection_without_a_view_must_be_justified_during_the_call() {
     let check = |refusal, revokes: bool| {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), get("/app/x"));
         if revokes {
-            script.done("root", 1, Some(root), revoke_role("alice", "app"));
+            script.execute("root", 1, Some(root), revoke_role("alice", "app"));
         }
-        script.end(call, Err(refusal));
+        script.respond(call, Err(refusal));
         (script.history(), call)
     };
-    passes(&check(Refusal::PermissionDenied, true).0);
+    assert_passes(&check(Refusal::PermissionDenied, true).0);
     let (history, call) = check(Refusal::PermissionDenied, false);
-    breaks(&history, "P3", &[call], &["was refused"]);
+    assert_violates(&history, "P3", &[call], &["was refused"]);
     // With a simple token, no auth change justifies a stale-revision error.
     for revokes in [true, false] {
         let (history, call) = check(Refusal::OldRevision, revokes);
-        breaks(&history, "P18", &[call], &["was refused"]);
+        assert_violates(&history, "P18", &[call], &["was refused"]);
     }
 }
 
 #[test]
-fn a_listing_is_compared_name_by_name() {
-    let (mut script, root) = Script::with_auth();
+fn user_list_with_an_extra_name_violates_linearizability() {
+    let (mut script, root) = HistoryScript::with_auth();
     let call = script.invoke("root", 1, Some(root), Op::UserList {});
     let index = script.index();
     let answer = script.serve(call, index);
     let mut reply = answer.unwrap();
     assert_eq!(reply.names, ["alice", "root"]);
     reply.names.push("zoe".into());
-    script.end(call, Ok(reply));
-    breaks(&script.history(), "LIN", &[call], &["alice root zoe"]);
+    script.respond(call, Ok(reply));
+    assert_violates(&script.history(), "LIN", &[call], &["alice root zoe"]);
 }
 
 #[test]
-fn an_answer_from_nowhere_is_not_decided() {
-    let mut script = Script::new();
+fn response_without_an_entry_or_a_view_is_undecided() {
+    let mut script = HistoryScript::new();
     let call = script.invoke("b", 2, None, get("x"));
     let reply = Reply {
         revision: 1,
         ..Reply::default()
     };
-    script.end(call, Ok(reply));
-    is_undecided(&script.history(), "nothing in the history says where");
+    script.respond(call, Ok(reply));
+    assert_undecided(&script.history(), "nothing in the history says where");
 }
 
 #[test]
-fn a_read_is_not_decided_again_and_again() {
+fn read_decided_more_than_eight_times_violates_p17() {
     for decisions in [8, 9] {
-        let (mut script, _) = Script::with_auth();
+        let (mut script, _) = HistoryScript::with_auth();
         let call = script.invoke("nobody", 2, None, get("/app/x"));
         let index = script.index();
         for _ in 0..decisions {
             assert_eq!(script.serve(call, index), Err(Refusal::UserEmpty));
         }
-        script.lose(call);
+        script.time_out(call);
         if decisions == 8 {
-            passes(&script.history());
+            assert_passes(&script.history());
         } else {
-            breaks(&script.history(), "P17", &[call], &["9 times"]);
+            assert_violates(&script.history(), "P17", &[call], &["9 times"]);
         }
     }
 }
 
 #[test]
-fn what_was_compacted_is_read_no_more() {
+fn read_at_a_compacted_revision_must_be_rejected() {
     let at = |revision| Op::Get {
         key: "x".into(),
         range_end: "".into(),
@@ -315,12 +315,12 @@ fn what_was_compacted_is_read_no_more() {
         count_only: false,
         in_parts: false,
     };
-    let mut script = Script::new();
+    let mut script = HistoryScript::new();
     for value in ["1", "2", "3"] {
-        script.done("a", 1, None, put("x", value));
+        script.execute("a", 1, None, put("x", value));
     }
     for revision in [3, 3, 9] {
-        script.done("a", 1, None, Op::Compact { revision });
+        script.execute("a", 1, None, Op::Compact { revision });
     }
     let index = script.index();
     for revision in [0, 2, 3] {
@@ -328,7 +328,7 @@ fn what_was_compacted_is_read_no_more() {
     }
     let call = script.invoke("a", 1, None, at(2));
     let _ = script.serve(call, index);
-    script.end(call, Ok(Reply::default()));
+    script.respond(call, Ok(Reply::default()));
     let words = ["refused with `required revision has been compacted`"];
-    breaks(&script.history(), "P1", &[call], &words);
+    assert_violates(&script.history(), "P1", &[call], &words);
 }

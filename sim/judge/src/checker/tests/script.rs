@@ -4,7 +4,7 @@
 //! The file is long because it has a helper for each kind of event, log entry and operation.
 
 use crate::history_file::FORMAT;
-use crate::model::{Caller, Model, Refusal};
+use crate::model::{Caller, ReferenceModel, Refusal};
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
     Outcome, Reply, Retention, SignedRules, TokenNote, TokenRules, What,
@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MEMBERS: u64 = 3;
 
 /// The fake cluster's response to a call.
-pub(super) type Answer = Result<Reply, Refusal>;
+pub(super) type ScriptResponse = Result<Reply, Refusal>;
 
 /// Builder of a test history, backed by a fake three-member cluster.
 #[derive(Clone)]
-pub(super) struct Script {
+pub(super) struct HistoryScript {
     /// Model state after each log index.
-    pub(super) states: Vec<Model>,
+    pub(super) states: Vec<ReferenceModel>,
     pub(super) events: Vec<Event>,
     /// Members that currently do not apply new entries.
     pub(super) lagging: BTreeSet<u64>,
@@ -30,7 +30,7 @@ pub(super) struct Script {
     /// Retention of automatic compaction, if it is enabled.
     pub(super) retention: Option<Retention>,
     /// Users named by certificates and by JWTs signed outside the cluster, by credential number.
-    pub(super) bearers: BTreeMap<u64, String>,
+    pub(super) external_users: BTreeMap<u64, String>,
     rules: TokenRules,
     pub(super) now_us: u64,
     calls: BTreeMap<u64, (u64, Option<u64>, Op)>,
@@ -39,21 +39,21 @@ pub(super) struct Script {
     applied: BTreeMap<u64, u64>,
 }
 
-impl Script {
+impl HistoryScript {
     /// Creates a new cluster with the default token limits.
-    pub(super) fn new() -> Script {
-        Script::with_rules(TokenRules::default())
+    pub(super) fn new() -> HistoryScript {
+        HistoryScript::with_rules(TokenRules::default())
     }
 
     /// Creates a new cluster with the given token limits.
-    pub(super) fn with_rules(rules: TokenRules) -> Script {
-        let mut script = Script {
-            states: vec![Model::with_rules(rules)],
+    pub(super) fn with_rules(rules: TokenRules) -> HistoryScript {
+        let mut script = HistoryScript {
+            states: vec![ReferenceModel::with_rules(rules)],
             events: Vec::new(),
             lagging: BTreeSet::new(),
             signed: None,
             retention: None,
-            bearers: BTreeMap::new(),
+            external_users: BTreeMap::new(),
             rules,
             now_us: 0,
             calls: BTreeMap::new(),
@@ -73,16 +73,16 @@ impl Script {
     ///
     /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
     /// keys under `/app/`.
-    pub(super) fn with_auth() -> (Script, u64) {
-        Script::with_auth_and_rules(TokenRules::default())
+    pub(super) fn with_auth() -> (HistoryScript, u64) {
+        HistoryScript::with_auth_and_rules(TokenRules::default())
     }
 
     /// Creates a cluster with auth enabled and the given token limits, and returns it with the call number of root's
     /// login.
-    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (Script, u64) {
-        let mut script = Script::with_rules(rules);
+    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (HistoryScript, u64) {
+        let mut script = HistoryScript::with_rules(rules);
         for op in setup() {
-            script.done("root", 1, None, op);
+            script.execute("root", 1, None, op);
         }
         let root = script.log_in("root", 1, "root", "r");
         (script, root)
@@ -106,7 +106,7 @@ impl Script {
     }
 
     /// Returns the model state at the last log index.
-    pub(super) fn model(&self) -> &Model {
+    pub(super) fn model(&self) -> &ReferenceModel {
         self.states.last().unwrap()
     }
 
@@ -136,19 +136,24 @@ impl Script {
     }
 
     /// Commits a proposal with the model's decision.
-    pub(super) fn commit(&mut self, request_id: u64) -> Answer {
+    pub(super) fn commit(&mut self, request_id: u64) -> ScriptResponse {
         let revision = self.model().accounts().revision();
         self.commit_stamped(request_id, revision)
     }
 
     /// Commits a proposal that is stamped with auth revision `revision`.
-    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> Answer {
+    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> ScriptResponse {
         self.commit_from(request_id, revision, true)
     }
 
     /// Commits a stamped proposal with the model's decision. If `named` is false, the caller is anonymous, as when the
     /// member ignored the token because auth was disabled.
-    pub(super) fn commit_from(&mut self, request_id: u64, revision: u64, named: bool) -> Answer {
+    pub(super) fn commit_from(
+        &mut self,
+        request_id: u64,
+        revision: u64,
+        named: bool,
+    ) -> ScriptResponse {
         let (_, token, op) = self.calls[&self.requests[&request_id]].clone();
         let token = token.filter(|_| named);
         let caller = token.map_or(Caller::Anonymous, |login| Caller::Bearer { login });
@@ -158,7 +163,12 @@ impl Script {
     }
 
     /// Commits a proposal with the decision that the test supplies.
-    pub(super) fn commit_as(&mut self, request_id: u64, revision: u64, answer: Answer) -> Answer {
+    pub(super) fn commit_as(
+        &mut self,
+        request_id: u64,
+        revision: u64,
+        answer: ScriptResponse,
+    ) -> ScriptResponse {
         let token = self.calls[&self.requests[&request_id]].1;
         self.commit_named(request_id, revision, answer, token)
     }
@@ -168,9 +178,9 @@ impl Script {
         &mut self,
         request_id: u64,
         revision: u64,
-        answer: Answer,
+        answer: ScriptResponse,
         token: Option<u64>,
-    ) -> Answer {
+    ) -> ScriptResponse {
         let call = self.requests[&request_id];
         let op = self.calls[&call].2.clone();
         let index = self.index() + 1;
@@ -179,7 +189,7 @@ impl Script {
             (Err(_), _) => Reply::default(),
             (Ok(_), Op::Login { user, password }) => {
                 if self.signed.is_some() {
-                    next.sign(index, call, user, password, 0);
+                    next.issue_jwt(index, call, user, password, 0);
                 } else {
                     next.issue(index, call, user, password, 0);
                 }
@@ -198,7 +208,7 @@ impl Script {
     }
 
     /// Commits a login entry whose decision is to retry.
-    pub(super) fn commit_again(&mut self, request_id: u64) {
+    pub(super) fn commit_login_retry(&mut self, request_id: u64) {
         let same = self.model().clone();
         self.append(request_id, "login", "", 0, "again", same);
     }
@@ -210,15 +220,18 @@ impl Script {
 
     /// Commits a `token-refresh` entry for the tokens of `logins`. Returns its index.
     pub(super) fn refresh(&mut self, logins: &[u64]) -> u64 {
-        let notes = logins.iter().map(|login| self.note(*login, 0)).collect();
-        self.own("token-refresh", notes)
+        let notes = logins
+            .iter()
+            .map(|login| self.token_note(*login, 0))
+            .collect();
+        self.commit_internal("token-refresh", notes)
     }
 
     /// Commits a `token-expire` entry, which takes effect if the token was refreshed exactly `refresh_count` times.
     /// Returns its index.
     pub(super) fn expire(&mut self, login: u64, refresh_count: u64) -> u64 {
-        let note = self.note(login, refresh_count);
-        self.own("token-expire", vec![note])
+        let note = self.token_note(login, refresh_count);
+        self.commit_internal("token-expire", vec![note])
     }
 
     /// Commits a `lease-expire` entry, which takes effect if the lease was last renewed at `renewed_index`. Returns its
@@ -255,7 +268,7 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn note(&self, login: u64, refresh_count: u64) -> TokenNote {
+    fn token_note(&self, login: u64, refresh_count: u64) -> TokenNote {
         TokenNote {
             login_index: self.model().token(login).unwrap().index,
             refresh_count,
@@ -263,7 +276,7 @@ impl Script {
     }
 
     /// Commits a `token-refresh` or `token-expire` entry. Returns its index.
-    fn own(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
+    fn commit_internal(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
         let index = self.index() + 1;
         let mut next = self.model().clone();
         if kind == "token-refresh" {
@@ -271,7 +284,7 @@ impl Script {
         } else {
             next.expire(index, &notes);
         }
-        self.append_own(7_000_000 + index, kind, notes, next);
+        self.append_internal(7_000_000 + index, kind, notes, next);
         index
     }
 
@@ -282,7 +295,7 @@ impl Script {
         user: &str,
         stamp: u64,
         decision: &str,
-        next: Model,
+        next: ReferenceModel,
     ) {
         let entry = Applied {
             user: user.into(),
@@ -293,7 +306,13 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn append_own(&mut self, request_id: u64, kind: &str, tokens: Vec<TokenNote>, next: Model) {
+    fn append_internal(
+        &mut self,
+        request_id: u64,
+        kind: &str,
+        tokens: Vec<TokenNote>,
+        next: ReferenceModel,
+    ) {
         let entry = Applied {
             tokens: tokens.into(),
             ..self.entry(request_id, kind, &next)
@@ -301,7 +320,7 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn entry(&self, request_id: u64, kind: &str, next: &Model) -> Applied {
+    fn entry(&self, request_id: u64, kind: &str, next: &ReferenceModel) -> Applied {
         let index = self.index() + 1;
         Applied {
             member: 0,
@@ -322,7 +341,7 @@ impl Script {
         }
     }
 
-    fn append_entry(&mut self, entry: Applied, next: Model) {
+    fn append_entry(&mut self, entry: Applied, next: ReferenceModel) {
         self.log.push(entry);
         self.states.push(next);
         for member in 1..=MEMBERS {
@@ -370,7 +389,7 @@ impl Script {
     }
 
     /// Records that `call` was served from the view at `index`, and returns the model's response.
-    pub(super) fn serve(&mut self, call: u64, index: u64) -> Answer {
+    pub(super) fn serve(&mut self, call: u64, index: u64) -> ScriptResponse {
         let (member, token, op) = self.calls[&call].clone();
         self.push(What::Served {
             member,
@@ -381,16 +400,16 @@ impl Script {
         self.states[usize::try_from(index).unwrap()].read(caller, &op)
     }
 
-    pub(super) fn end(&mut self, call: u64, answer: Answer) {
+    pub(super) fn respond(&mut self, call: u64, answer: ScriptResponse) {
         let outcome = match answer {
             Ok(reply) => Outcome::Ok(Box::new(reply)),
-            Err(refusal) => refused(self.told(call, refusal)),
+            Err(refusal) => refused(self.client_error(call, refusal)),
         };
         self.push(What::Return { call, outcome });
     }
 
     /// Ends a call with an unknown outcome.
-    pub(super) fn lose(&mut self, call: u64) {
+    pub(super) fn time_out(&mut self, call: u64) {
         let outcome = Outcome::Unknown {
             code: "DeadlineExceeded".into(),
             message: "deadline".into(),
@@ -399,26 +418,32 @@ impl Script {
     }
 
     /// Sends, commits and answers a call with the model's decision. Returns the call number.
-    pub(super) fn done(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
+    pub(super) fn execute(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
         let answer = self.commit(request);
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
     /// Sends, commits and accepts a call, regardless of the model's decision. Returns the call number.
-    pub(super) fn forced(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
+    pub(super) fn force_allow(
+        &mut self,
+        client: &str,
+        member: u64,
+        token: Option<u64>,
+        op: Op,
+    ) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
         let revision = self.model().accounts().revision();
         let answer = self.commit_as(request, revision, Ok(Reply::default()));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
     /// Sends, commits and rejects a call, regardless of the model's decision. Returns the call number.
-    pub(super) fn denied(
+    pub(super) fn force_deny(
         &mut self,
         client: &str,
         token: Option<u64>,
@@ -429,7 +454,7 @@ impl Script {
         let request = self.propose(call);
         let revision = self.model().accounts().revision();
         let answer = self.commit_as(request, revision, Err(refusal));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
@@ -444,7 +469,7 @@ impl Script {
     ) -> u64 {
         let call = self.invoke(client, member, token, op);
         let answer = self.serve(call, index);
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
@@ -453,7 +478,7 @@ impl Script {
         let call = self.invoke(client, member, None, login(user, password));
         let request = self.propose(call);
         let answer = self.commit_as(request, 0, Ok(Reply::default()));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
@@ -486,12 +511,12 @@ impl Script {
     }
 
     /// Returns the user of a proposed login.
-    pub(super) fn subject(&self, request_id: u64) -> String {
+    pub(super) fn login_user(&self, request_id: u64) -> String {
         self.user_of(self.requests[&request_id])
     }
 
     fn user_of(&self, login: u64) -> String {
-        match (self.bearers.get(&login), self.calls.get(&login)) {
+        match (self.external_users.get(&login), self.calls.get(&login)) {
             (Some(bearer), _) => bearer.clone(),
             (None, Some((_, _, Op::Login { user, .. }))) => user.to_string(),
             _ => String::new(),
@@ -499,7 +524,7 @@ impl Script {
     }
 }
 
-/// Returns the calls with which [`Script::with_auth`] sets up users and enables auth.
+/// Returns the calls with which [`HistoryScript::with_auth`] sets up users and enables auth.
 pub(super) fn setup() -> Vec<Op> {
     vec![
         user_add("root", "r"),

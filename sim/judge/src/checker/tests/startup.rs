@@ -2,16 +2,16 @@
 //! health and member list.
 
 use super::script::*;
-use super::{breaks, passes};
+use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{HealthProbe, Op, Outcome, Reply, What};
 
 /// Makes member 3 acknowledge a put and restart with a store from before that put. Returns the script, root's login and
 /// the older index.
-fn restarted_behind_own_write() -> (Script, u64, u64) {
-    let (mut script, root) = Script::with_auth();
+fn restarted_behind_own_write() -> (HistoryScript, u64, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
     let old = script.index();
-    script.done("root", 3, Some(root), put("/app/x", "1"));
+    script.execute("root", 3, Some(root), put("/app/x", "1"));
     script.push(What::Started {
         member: 3,
         index: old,
@@ -19,9 +19,9 @@ fn restarted_behind_own_write() -> (Script, u64, u64) {
     (script, root, old)
 }
 
-fn answer(script: &mut Script, token: Option<u64>, op: Op, reply: Reply) -> u64 {
+fn answer(script: &mut HistoryScript, token: Option<u64>, op: Op, reply: Reply) -> u64 {
     let call = script.invoke("root", 3, token, op);
-    script.end(call, Ok(reply));
+    script.respond(call, Ok(reply));
     call
 }
 
@@ -29,7 +29,7 @@ fn answer(script: &mut Script, token: Option<u64>, op: Op, reply: Reply) -> u64 
 fn read_after_a_restart_must_see_the_members_own_write() {
     let (mut script, root, old) = restarted_behind_own_write();
     let call = script.read_at("root", 3, Some(root), local_get("/app/x"), old);
-    breaks(
+    assert_violates(
         &script.history(),
         "P4",
         &[call],
@@ -43,7 +43,7 @@ fn member_below_its_floor_is_live_but_not_ready() {
         names: vec![HealthProbe::HEALTHY.into()],
         ..Reply::default()
     };
-    for (probe, reply, complaint) in [
+    for (probe, reply, expected_text) in [
         (HealthProbe::Readyz, Reply::default(), None),
         (HealthProbe::Livez, healthy(), None),
         (HealthProbe::Grpc, healthy(), Some("as ready")),
@@ -51,35 +51,35 @@ fn member_below_its_floor_is_live_but_not_ready() {
     ] {
         let (mut script, ..) = restarted_behind_own_write();
         let call = answer(&mut script, None, Op::Health { probe }, reply);
-        match complaint {
-            Some(words) => breaks(&script.history(), "P4", &[call], &[words]),
-            None => passes(&script.history()),
+        match expected_text {
+            Some(words) => assert_violates(&script.history(), "P4", &[call], &[words]),
+            None => assert_passes(&script.history()),
         }
     }
 }
 
 /// Makes member 3 serve `op` from its latest state, with `change` applied to the correct response.
-fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (Script, u64) {
-    let (mut script, root) = Script::with_auth();
+fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (HistoryScript, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
     let index = script.index();
     let call = script.invoke("root", 3, Some(root), op);
     let mut reply = script.serve(call, index).unwrap();
     change(&mut reply, index);
-    script.end(call, Ok(reply));
+    script.respond(call, Ok(reply));
     (script, call)
 }
 
 #[test]
-fn status_reports_an_index_that_the_member_has() {
+fn status_must_report_an_applied_index_that_the_member_had() {
     let (script, _) = changed_answer(Op::Status {}, |reply, index| {
         reply.count = index.cast_signed()
     });
-    passes(&script.history());
+    assert_passes(&script.history());
     for error in [-1, 1] {
         let (script, call) = changed_answer(Op::Status {}, |reply, index| {
             reply.count = index.cast_signed() + error
         });
-        breaks(
+        assert_violates(
             &script.history(),
             "P4",
             &[call],
@@ -89,45 +89,45 @@ fn status_reports_an_index_that_the_member_has() {
 }
 
 #[test]
-fn member_list_names_every_member() {
+fn member_list_must_contain_every_member() {
     let list = |names: &'static [&str]| {
         changed_answer(Op::MemberList { serializable: true }, |reply, _| {
             reply.names = names.iter().map(|name| (*name).into()).collect()
         })
     };
-    passes(&list(&["n1", "n2", "n3"]).0.history());
+    assert_passes(&list(&["n1", "n2", "n3"]).0.history());
     for names in [&[][..], &["n1", "n3"]] {
         let (script, call) = list(names);
-        breaks(&script.history(), "P4", &[call], &["n1 n2 n3"]);
+        assert_violates(&script.history(), "P4", &[call], &["n1 n2 n3"]);
     }
 }
 
 #[test]
-fn voter_does_not_refuse_as_a_learner() {
-    let (mut script, root) = Script::with_auth();
+fn voter_must_not_return_the_learner_error() {
+    let (mut script, root) = HistoryScript::with_auth();
     let call = script.invoke("root", 3, Some(root), put("/app/x", "1"));
     let outcome = Outcome::Refused {
         code: "FailedPrecondition".into(),
         message: "etcdserver: rpc not supported for learner".into(),
     };
     script.push(What::Return { call, outcome });
-    breaks(&script.history(), "P4", &[call], &["was a voter"]);
+    assert_violates(&script.history(), "P4", &[call], &["was a voter"]);
 }
 
 #[test]
-fn lag_does_not_explain_an_invalid_token_in_a_local_read() {
-    let (mut script, _) = Script::with_auth();
+fn lag_does_not_justify_an_invalid_token_error_on_a_serializable_read() {
+    let (mut script, _) = HistoryScript::with_auth();
     script.lagging.insert(3);
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
-    script.end(call, Err(Refusal::InvalidToken));
-    breaks(&script.history(), "P7", &[call], &["was good all the time"]);
+    script.respond(call, Err(Refusal::InvalidToken));
+    assert_violates(&script.history(), "P7", &[call], &["was good all the time"]);
 }
 
 #[test]
-fn observer_gets_every_leader_in_order() {
-    for (skipped, complaint) in [(0, None), (1, Some("came next"))] {
-        let (mut script, root) = Script::with_auth();
+fn observer_must_receive_every_leader_in_order() {
+    for (skipped, expected_text) in [(0, None), (1, Some("came next"))] {
+        let (mut script, root) = HistoryScript::with_auth();
         let call = script.invoke(
             "observer",
             3,
@@ -139,14 +139,14 @@ fn observer_gets_every_leader_in_order() {
         );
         let mut reply = script.serve(call, script.index()).unwrap();
         for value in ["first", "second"] {
-            script.done("root", 1, Some(root), put("e/1", value));
+            script.execute("root", 1, Some(root), put("e/1", value));
             reply.kvs.extend(script.model().keys().holder("e").cloned());
         }
         reply.kvs.drain(..skipped);
-        script.end(call, Ok(reply));
-        match complaint {
-            Some(words) => breaks(&script.history(), "P19", &[call], &[words]),
-            None => passes(&script.history()),
+        script.respond(call, Ok(reply));
+        match expected_text {
+            Some(words) => assert_violates(&script.history(), "P19", &[call], &[words]),
+            None => assert_passes(&script.history()),
         }
     }
 }

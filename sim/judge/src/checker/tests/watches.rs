@@ -1,12 +1,12 @@
 //! Tests of the events that a watch receives and of the point at which it must end.
 
 use super::script::*;
-use super::{breaks, passes};
+use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Change, Op, Reply, Watched, What};
 
 /// Number of the call that enables auth.
-const ENABLED: u64 = 7;
+const AUTH_ENABLE_CALL: u64 = 7;
 
 fn watch(key: &str, range_end: &str) -> Op {
     Op::Watch {
@@ -26,22 +26,22 @@ fn change(revision: i64, key: &str, value: &str) -> Change {
 }
 
 /// An open watch in a scripted history.
-struct Watching {
+struct ScriptedWatch {
     call: u64,
     revision: i64,
 }
 
-impl Watching {
+impl ScriptedWatch {
     /// Opens a watch on member 2, at that member's latest state.
-    fn open(script: &mut Script, token: Option<u64>, op: Op) -> Watching {
+    fn open(script: &mut HistoryScript, token: Option<u64>, op: Op) -> ScriptedWatch {
         let call = script.invoke("watcher", 2, token, op);
         let index = script.applied(2);
         let revision = script.serve(call, index).expect("a right").revision;
-        Watching { call, revision }
+        ScriptedWatch { call, revision }
     }
 
     /// Ends the watch. The member cancels it with the error `ended`, or the stream breaks if that is `None`.
-    fn end(&self, script: &mut Script, changes: Vec<Change>, ended: Option<Refusal>) {
+    fn end(&self, script: &mut HistoryScript, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
         self.finish(
@@ -55,7 +55,7 @@ impl Watching {
     }
 
     /// Ends the watch as a client that closes it after its planned duration.
-    fn leave(&self, script: &mut Script, changes: Vec<Change>) {
+    fn leave(&self, script: &mut HistoryScript, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
             changes,
@@ -65,90 +65,90 @@ impl Watching {
         self.finish(script, watched);
     }
 
-    fn finish(&self, script: &mut Script, watched: Watched) {
+    fn finish(&self, script: &mut HistoryScript, watched: Watched) {
         let reply = Reply {
             revision: self.revision,
             watched: Some(Box::new(watched)),
             ..Reply::default()
         };
-        script.end(self.call, Ok(reply));
+        script.respond(self.call, Ok(reply));
     }
 }
 
 /// Makes alice open a permitted watch and then lose her role between two writes. Returns the script, the watch and the
 /// revoking call.
-fn revoked() -> (Script, Watching, u64) {
-    let (mut script, root) = Script::with_auth();
+fn watch_with_revocation() -> (HistoryScript, ScriptedWatch, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/", "/app0"));
-    script.done("root", 1, Some(root), put("/app/x", "1"));
-    script.done("root", 1, Some(root), put("/other", "1"));
-    let taken = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-    script.done("root", 1, Some(root), put("/app/x", "2"));
-    (script, watching, taken)
+    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
+    script.execute("root", 1, Some(root), put("/other", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("root", 1, Some(root), put("/app/x", "2"));
+    (script, watching, revocation)
 }
 
 #[test]
-fn a_watch_ends_where_the_right_was_taken() {
+fn watch_must_end_at_the_revocation_of_its_permission() {
     let denied = Some(Refusal::PermissionDenied);
-    let (mut script, watching, _) = revoked();
+    let (mut script, watching, _) = watch_with_revocation();
     watching.end(&mut script, vec![change(2, "/app/x", "1")], denied);
-    passes(&script.history());
+    assert_passes(&script.history());
     // The client may receive fewer events if the stream breaks.
-    let (mut script, watching, _) = revoked();
+    let (mut script, watching, _) = watch_with_revocation();
     watching.end(&mut script, vec![], None);
-    passes(&script.history());
-    let (mut script, watching, taken) = revoked();
-    let told = vec![change(2, "/app/x", "1"), change(4, "/app/x", "2")];
-    watching.end(&mut script, told, None);
-    breaks(
+    assert_passes(&script.history());
+    let (mut script, watching, revocation) = watch_with_revocation();
+    let received = vec![change(2, "/app/x", "1"), change(4, "/app/x", "2")];
+    watching.end(&mut script, received, None);
+    assert_violates(
         &script.history(),
         "P13",
-        &[watching.call, taken],
+        &[watching.call, revocation],
         &["was told of /app/x=2 of revision 4, but had to end at revision 3"],
     );
-    let (mut script, watching, taken) = revoked();
+    let (mut script, watching, revocation) = watch_with_revocation();
     watching.end(&mut script, vec![], Some(Refusal::InvalidToken));
-    breaks(
+    assert_violates(
         &script.history(),
         "P13",
-        &[watching.call, taken],
+        &[watching.call, revocation],
         &["invalid auth token", "permission denied"],
     );
 }
 
 #[test]
-fn a_password_change_and_a_period_without_auth_end_watches() {
-    for renewed in [true, false] {
-        let (mut script, root) = Script::with_auth();
+fn password_change_or_reenabling_auth_ends_a_watch() {
+    for changes_password in [true, false] {
+        let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
-        if renewed {
-            script.done("root", 1, Some(root), change_password("alice", "new"));
+        let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
+        if changes_password {
+            script.execute("root", 1, Some(root), change_password("alice", "new"));
         } else {
-            script.done("root", 1, Some(root), Op::AuthDisable {});
+            script.execute("root", 1, Some(root), Op::AuthDisable {});
             // The watch continues while auth is disabled.
-            script.done("root", 1, None, put("/app/x", "1"));
-            script.done("root", 1, None, Op::AuthEnable {});
+            script.execute("root", 1, None, put("/app/x", "1"));
+            script.execute("root", 1, None, Op::AuthEnable {});
         }
-        let told = if renewed {
+        let received = if changes_password {
             vec![]
         } else {
             vec![change(2, "/app/x", "1")]
         };
-        watching.end(&mut script, told, Some(Refusal::InvalidToken));
-        passes(&script.history());
+        watching.end(&mut script, received, Some(Refusal::InvalidToken));
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn a_watch_is_not_ended_without_a_reason() {
-    let (mut script, root) = Script::with_auth();
+fn watch_cancelled_without_a_reason_violates_p13() {
+    let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
-    script.done("root", 1, Some(root), user_add("bob", "1"));
+    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
+    script.execute("root", 1, Some(root), user_add("bob", "1"));
     watching.end(&mut script, vec![], Some(Refusal::PermissionDenied));
-    breaks(
+    assert_violates(
         &script.history(),
         "P13",
         &[watching.call],
@@ -157,20 +157,20 @@ fn a_watch_is_not_ended_without_a_reason() {
 }
 
 #[test]
-fn anonymous_watches_end_when_auth_is_switched_on() {
-    let mut script = Script::new();
-    let watching = Watching::open(&mut script, None, watch("a", "\0"));
-    script.done("root", 1, None, put("b", "1"));
+fn anonymous_watch_ends_when_auth_is_enabled() {
+    let mut script = HistoryScript::new();
+    let watching = ScriptedWatch::open(&mut script, None, watch("a", "\0"));
+    script.execute("root", 1, None, put("b", "1"));
     for op in setup() {
-        script.done("root", 1, None, op);
+        script.execute("root", 1, None, op);
     }
-    let told = vec![change(2, "b", "1")];
-    watching.end(&mut script, told, Some(Refusal::UserEmpty));
-    passes(&script.history());
+    let received = vec![change(2, "b", "1")];
+    watching.end(&mut script, received, Some(Refusal::UserEmpty));
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_watch_is_told_every_change_once_and_in_order() {
+fn watch_must_receive_every_change_once_and_in_order() {
     let written = [
         change(2, "/app/x", "1"),
         change(3, "/app/y", "1"),
@@ -192,26 +192,26 @@ fn a_watch_is_told_every_change_once_and_in_order() {
             Some("told of /app/x=1 of revision 2 after /app/y=1 of revision 3"),
         ),
     ];
-    for (told, defect) in rows {
-        let (mut script, root) = Script::with_auth();
-        let watching = Watching::open(&mut script, Some(root), watch("/app/", "/app0"));
+    for (received, defect) in rows {
+        let (mut script, root) = HistoryScript::with_auth();
+        let watching = ScriptedWatch::open(&mut script, Some(root), watch("/app/", "/app0"));
         for Change { key, value, .. } in &written {
             let value = value.as_deref().unwrap_or_default();
-            script.done("root", 1, Some(root), put(key, value));
+            script.execute("root", 1, Some(root), put(key, value));
         }
-        let told = told.iter().map(|at| written[*at].clone()).collect();
-        watching.end(&mut script, told, None);
+        let received = received.iter().map(|at| written[*at].clone()).collect();
+        watching.end(&mut script, received, None);
         match defect {
-            None => passes(&script.history()),
-            Some(words) => breaks(&script.history(), "P11", &[watching.call], &[words]),
+            None => assert_passes(&script.history()),
+            Some(words) => assert_violates(&script.history(), "P11", &[watching.call], &[words]),
         }
     }
 }
 
 /// Makes alice watch a stable cluster, writes a key, revokes her role and waits `after_ms`. Returns the script, the
 /// watch and the revoking call.
-fn listened(after_ms: u64) -> (Script, Watching, u64) {
-    let (mut script, root) = Script::with_auth();
+fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
     script.push(What::Role {
         member: 1,
         term: 1,
@@ -219,51 +219,56 @@ fn listened(after_ms: u64) -> (Script, Watching, u64) {
     });
     script.wait_ms(3000);
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/", "/app0"));
-    script.done("root", 1, Some(root), put("/app/x", "1"));
-    let taken = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.wait_ms(after_ms);
-    (script, watching, taken)
+    (script, watching, revocation)
 }
 
 #[test]
-fn whoever_listens_to_the_end_hears_everything_in_time() {
-    let told = || vec![change(2, "/app/x", "1")];
+fn connected_watch_must_receive_events_and_cancellation_in_time() {
+    let received = || vec![change(2, "/app/x", "1")];
     for after_ms in [1900, 2100] {
         let is_late = after_ms > 2000;
-        let (mut script, watching, _) = listened(after_ms);
+        let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
         watching.leave(&mut script, vec![]);
         if is_late {
             let words = ["was never told of /app/x=1 of revision 2", "n2 knew that"];
-            breaks(&script.history(), "P11", &[watching.call], &words);
+            assert_violates(&script.history(), "P11", &[watching.call], &words);
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
-        let (mut script, watching, taken) = listened(after_ms);
-        watching.leave(&mut script, told());
+        let (mut script, watching, revocation) = watch_on_stable_cluster(after_ms);
+        watching.leave(&mut script, received());
         if is_late {
             let words = ["was not ended", "permission denied"];
-            breaks(&script.history(), "P13", &[watching.call, taken], &words);
+            assert_violates(
+                &script.history(),
+                "P13",
+                &[watching.call, revocation],
+                &words,
+            );
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
         // A broken stream may have missed any later event.
-        let (mut script, watching, _) = listened(after_ms);
+        let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
         watching.end(&mut script, vec![], None);
-        passes(&script.history());
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn no_watch_is_opened_without_the_right() {
-    let (mut script, _) = Script::with_auth();
+fn watch_must_not_be_created_without_permission() {
+    let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     let index = script.index();
     script.read_at("alice", 2, Some(alice), watch("/b", ""), index);
-    passes(&script.history());
-    let (mut script, root) = Script::with_auth();
+    assert_passes(&script.history());
+    let (mut script, root) = HistoryScript::with_auth();
     // This write advances the revision. Otherwise, the watch could have been created before auth was enabled.
-    script.done("root", 1, Some(root), put("/app/x", "1"));
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
     let alice = script.log_in("alice", 1, "alice", "old");
     let open = script.invoke("alice", 2, Some(alice), watch("/app/x", "\0"));
     let index = script.index();
@@ -274,32 +279,32 @@ fn no_watch_is_opened_without_the_right() {
         watched: Some(Box::default()),
         ..Reply::default()
     };
-    script.end(open, Ok(reply));
-    breaks(
+    script.respond(open, Ok(reply));
+    assert_violates(
         &script.history(),
         "P14",
-        &[open, ENABLED],
+        &[open, AUTH_ENABLE_CALL],
         &["watch /app/x and up"],
     );
 }
 
 #[test]
-fn revocation_that_a_snapshot_skips_ends_the_watch() {
+fn revocation_skipped_by_a_snapshot_still_ends_the_watch() {
     for granted_again in [true, false] {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
+        let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
         script.lagging.insert(2);
-        let revoked = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-        script.done("root", 1, Some(root), put("/app/x", "1"));
+        let revoked = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+        script.execute("root", 1, Some(root), put("/app/x", "1"));
         if granted_again {
-            script.done("root", 1, Some(root), grant_role("alice", "app"));
+            script.execute("root", 1, Some(root), grant_role("alice", "app"));
         }
         script.install(2);
         script.lagging.remove(&2);
-        let told = vec![change(2, "/app/x", "1")];
-        watching.end(&mut script, told, None);
-        breaks(
+        let received = vec![change(2, "/app/x", "1")];
+        watching.end(&mut script, received, None);
+        assert_violates(
             &script.history(),
             "P13",
             &[watching.call, revoked],
@@ -309,33 +314,33 @@ fn revocation_that_a_snapshot_skips_ends_the_watch() {
 }
 
 #[test]
-fn a_lost_watch_says_nothing() {
-    let (mut script, root) = Script::with_auth();
+fn watch_with_unknown_outcome_passes() {
+    let (mut script, root) = HistoryScript::with_auth();
     let call = script.invoke("root", 2, Some(root), watch("/app/", "/app0"));
-    script.lose(call);
-    passes(&script.history());
+    script.time_out(call);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_watch_ends_where_its_past_has_been_forgotten() {
+fn watch_may_end_as_compacted_only_if_its_next_revision_is_compacted() {
     for start_revision in [3, 4] {
-        let mut script = Script::new();
+        let mut script = HistoryScript::new();
         for value in ["1", "2", "3"] {
-            script.done("a", 1, None, put("x", value));
+            script.execute("a", 1, None, put("x", value));
         }
-        script.done("a", 1, None, Op::Compact { revision: 4 });
+        script.execute("a", 1, None, Op::Compact { revision: 4 });
         let op = Op::Watch {
             key: "x".into(),
             range_end: "".into(),
             start_revision,
             for_ms: 1000,
         };
-        let watching = Watching::open(&mut script, None, op);
+        let watching = ScriptedWatch::open(&mut script, None, op);
         watching.end(&mut script, vec![], Some(Refusal::Compacted));
         if start_revision < 4 {
-            passes(&script.history());
+            assert_passes(&script.history());
         } else {
-            breaks(&script.history(), "P13", &[watching.call], &["was ended"]);
+            assert_violates(&script.history(), "P13", &[watching.call], &["was ended"]);
         }
     }
 }

@@ -9,13 +9,13 @@
 
 mod options;
 
-use super::calm::{Calm, SLACK_US};
-use super::evidence::{Call, Evidence, Moment, describe};
-use super::expiry;
-use super::findings::{Accusation, Findings};
-use super::pass::Pass;
-use crate::checker::evidence::describe::Mistake;
-use crate::model::{Refusal, Watcher};
+use super::disturbances::{Disturbances, SLACK_US};
+use super::evidence::{ClientCall, EventPosition, RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::jwt_expiry;
+use super::pass::ReplayPass;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::model::{Refusal, WatcherIdentity};
 use crate::record::{Change, History, Op, Outcome, Watched, What};
 use crate::text::Text;
 use crate::words;
@@ -23,17 +23,17 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// A watch that a member has created, and the state of its permission.
-struct Open {
+struct OpenWatch {
     call: u64,
-    watcher: Watcher,
+    watcher: WatcherIdentity,
     /// Auth generation at which the watch's permission was last checked.
     generation: u64,
-    lost: Option<Loss>,
+    lost: Option<PermissionLoss>,
 }
 
 /// The point at which a watcher lost its permission.
 #[derive(Clone, Copy)]
-struct Loss {
+struct PermissionLoss {
     index: u64,
     /// Highest revision that the watch may still receive.
     revision: i64,
@@ -44,7 +44,7 @@ struct Loss {
 }
 
 /// A range of log entries that a member skipped by installing a snapshot.
-struct Jump {
+struct SnapshotSkip {
     member: u64,
     /// Number of the event that records the installation.
     event: usize,
@@ -53,42 +53,45 @@ struct Jump {
 }
 
 /// Checks the watches of a history during and after the replay.
-pub(super) struct Watches {
+pub(super) struct WatchChecker {
     /// Watch calls by the index of the view in which they were created.
     opening: BTreeMap<u64, Vec<u64>>,
-    open: Vec<Open>,
-    jumps: Vec<Jump>,
+    open: Vec<OpenWatch>,
+    skips: Vec<SnapshotSkip>,
     /// Log index of each compaction and the oldest revision that it kept.
     compactions: Vec<(u64, i64)>,
-    calm: Calm,
+    disturbances: Disturbances,
 }
 
-impl Watches {
+impl WatchChecker {
     /// Collects the watches that were created.
-    pub(super) fn of(evidence: &Evidence<'_>) -> Watches {
+    pub(super) fn of(evidence: &RunEvidence<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
             if let (Some(_), Some(served)) = (watched(call), call.served) {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        let (jumps, calm) = if opening.is_empty() {
+        let (skips, disturbances) = if opening.is_empty() {
             Default::default()
         } else {
-            (jumps(evidence.history), Calm::of(evidence.history))
+            (
+                snapshot_skips(evidence.history),
+                Disturbances::of(evidence.history),
+            )
         };
-        Watches {
+        WatchChecker {
             opening,
             open: Vec::new(),
-            jumps,
+            skips,
             compactions: Vec::new(),
-            calm,
+            disturbances,
         }
     }
 
     /// Rechecks the open watches and adds those that were created at `indices`. The model holds the state at the last
     /// of these indices.
-    pub(super) fn look(&mut self, pass: &Pass<'_>, indices: RangeInclusive<u64>) {
+    pub(super) fn visit_state(&mut self, pass: &ReplayPass<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
         let compacted = pass.model.keys().compacted();
@@ -98,22 +101,22 @@ impl Watches {
         for watch in &mut self.open {
             if watch.lost.is_none_or(|lost| index <= lost.noticed) && watch.generation != generation
             {
-                watch.recheck(pass, &self.jumps, index);
+                watch.recheck(pass, &self.skips, index);
             }
         }
         for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*number);
             // An expired token is ignored while auth is disabled. If it may have expired, the watch's final error shows
             // whether it had.
-            let may_be_ignored =
-                !pass.model.accounts().is_enabled() && expiry::may_be_over(pass.evidence, call);
+            let may_be_ignored = !pass.model.accounts().is_enabled()
+                && jwt_expiry::may_be_expired(pass.evidence, call);
             let ended =
                 watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
             let watcher = match may_be_ignored && ended == Some(Refusal::UserEmpty) {
-                true => Watcher::Anonymous,
+                true => WatcherIdentity::Anonymous,
                 false => pass.model.watcher(call.caller()),
             };
-            self.open.push(Open {
+            self.open.push(OpenWatch {
                 call: *number,
                 watcher,
                 generation,
@@ -123,32 +126,39 @@ impl Watches {
     }
 
     /// Checks the events and the cancellation that each watch received. Call this after the replay.
-    pub(super) fn settle(&self, pass: &Pass<'_>, findings: &mut Findings) {
-        let is_whole = pass.next > pass.evidence.log.end;
+    pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
+        let is_complete = pass.stop_index > pass.evidence.log.end;
         for watch in &self.open {
             let call = pass.evidence.run.call(watch.call);
             let found = watched(call).and_then(|watched| {
                 let is_too_late = self.is_behind_compaction(pass, call, watched);
-                let end = watch.judge_end(pass, call, watched, is_too_late);
-                let changes = || judge_changes(pass, call, watched, is_whole);
-                let missed = || self.judge_missed(pass, watch, watched).filter(|_| is_whole);
+                let end = watch.check_end(pass, call, watched, is_too_late);
+                let changes = || check_changes(pass, call, watched, is_complete);
+                let missed = || {
+                    self.check_missed(pass, watch, watched)
+                        .filter(|_| is_complete)
+                };
                 let options = || {
-                    let written = written(pass, call).filter(|_| is_whole)?;
+                    let written = written(pass, call).filter(|_| is_complete)?;
                     Some((
                         "P11",
-                        options::judge(pass.model.keys(), call, &written)?,
+                        options::check(pass.model.keys(), call, &written)?,
                         None,
                     ))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
             });
             if let (Some((property, sentence, calls)), Some((end, _))) = (found, call.returned) {
-                findings.accuse(Accusation {
+                findings.record(PropertyViolation {
                     event: end.event,
                     property,
                     sentence: format!(
                         "{} {sentence}",
-                        describe::wronged(pass.evidence.run, call, Mistake::Answer)
+                        describe::headline_with_call(
+                            pass.evidence.run,
+                            call,
+                            ViolationKind::WrongResponse
+                        )
                     ),
                     calls: std::iter::once(call.number).chain(calls).collect(),
                 });
@@ -157,82 +167,100 @@ impl Watches {
     }
 }
 
-impl Watches {
+impl WatchChecker {
     /// Whether the watch was correctly cancelled because its next revision had been compacted. That can happen to a
     /// slow watch, or to one that starts at a past revision.
-    fn is_behind_compaction(&self, pass: &Pass<'_>, call: &Call<'_>, watched: &Watched) -> bool {
-        let says_so = |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
-        let (Some((end, _)), true) = (call.returned, watched.ended.as_ref().is_some_and(says_so))
-        else {
+    fn is_behind_compaction(
+        &self,
+        pass: &ReplayPass<'_>,
+        call: &ClientCall<'_>,
+        watched: &Watched,
+    ) -> bool {
+        let is_compacted_error =
+            |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
+        let (Some((end, _)), true) = (
+            call.returned,
+            watched.ended.as_ref().is_some_and(is_compacted_error),
+        ) else {
             return false;
         };
-        let reached = pass.evidence.reach.of_member(call.member, end.event);
+        let reached = pass
+            .evidence
+            .applied_indices
+            .of_member(call.member, end.event);
         let mut known = self.compactions.iter().rev();
         let compacted = known.find(|(index, _)| *index <= reached);
-        let told = watched.changes.last().map_or(0, |change| change.revision);
-        let next = first_revision(call).unwrap_or(0).max(told + 1);
+        let received = watched.changes.last().map_or(0, |change| change.revision);
+        let next = first_revision(call).unwrap_or(0).max(received + 1);
         compacted.is_some_and(|(_, oldest)| next < *oldest)
     }
 
     /// Returns a violation if a client that kept its watch open missed an event or the cancellation.
-    fn judge_missed(&self, pass: &Pass<'_>, watch: &Open, watched: &Watched) -> Option<Found> {
+    fn check_missed(
+        &self,
+        pass: &ReplayPass<'_>,
+        watch: &OpenWatch,
+        watched: &Watched,
+    ) -> Option<WatchViolation> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
         // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
         // before it left.
         let known = |index| {
-            let known = pass
-                .evidence
-                .reach
-                .moment(call.member, index, call.invoked.event)?;
+            let known = pass.evidence.applied_indices.first_reaching(
+                call.member,
+                index,
+                call.invoked.event,
+            )?;
             let since_us = known.at_us.saturating_sub(SLACK_US);
             let due_us = self
-                .calm
-                .first_after(since_us, 2 * SLACK_US)
+                .disturbances
+                .first_stable_for(since_us, 2 * SLACK_US)
                 .unwrap_or(u64::MAX);
             let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
-            (due_us <= end.at_us || is_long && self.calm.lasts(since_us, end.at_us))
-                .then_some(known)
+            (due_us <= end.at_us
+                || is_long && self.disturbances.is_stable_between(since_us, end.at_us))
+            .then_some(known)
         };
-        let in_words = |known: Moment| {
+        let describe_timing = |known: EventPosition| {
             let (member, since) = (call.member, describe::time(known));
             let left = describe::time(end);
             format!("n{member} knew that at {since}, and its client listened until {left}")
         };
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
-        let told = watched.changes.len();
-        let missed = written(pass, call)?.into_iter().nth(told);
+        let received = watched.changes.len();
+        let missed = written(pass, call)?.into_iter().nth(received);
         if let Some(missed) = missed.filter(|missed| missed.revision <= last) {
             let entries = &mut pass.evidence.log.entries();
             let entry = entries.find(|entry| entry.applied.kv_revision >= missed.revision)?;
             let known = known(entry.applied.index)?;
             let change = words::change(&missed);
-            let sentence = format!("was never told of {change}: {}", in_words(known));
+            let sentence = format!("was never told of {change}: {}", describe_timing(known));
             return Some(("P11", sentence, None));
         }
         let lost = watch.lost?;
         let known = known(lost.index)?;
-        let (because, by) = because(pass, lost);
-        let sentence = format!("was not ended, but {because}: {}", in_words(known));
+        let (reason, by) = describe_loss(pass, lost);
+        let sentence = format!("was not ended, but {reason}: {}", describe_timing(known));
         Some(("P13", sentence, by))
     }
 }
 
 /// The property that a watch violated, a description of the violation, and a related call, if any.
-type Found = (&'static str, String, Option<u64>);
+type WatchViolation = (&'static str, String, Option<u64>);
 
-impl Open {
+impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at `index`.
-    fn recheck(&mut self, pass: &Pass<'_>, jumps: &[Jump], index: u64) {
+    fn recheck(&mut self, pass: &ReplayPass<'_>, skips: &[SnapshotSkip], index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
         let during = call.invoked.event..end;
-        let jump = jumps.iter().find(|jump| {
-            let is_over = jump.from < index && index <= jump.to;
-            is_over && jump.member == call.member && during.contains(&jump.event)
+        let skip = skips.iter().find(|skip| {
+            let is_over = skip.from < index && index <= skip.to;
+            is_over && skip.member == call.member && during.contains(&skip.event)
         });
         self.generation = pass.model.accounts().generation();
-        let Err(refusal) = pass.model.keep(&self.watcher, call.op) else {
+        let Err(refusal) = pass.model.check_watch(&self.watcher, call.op) else {
             return;
         };
         if let Some(lost) = &mut self.lost {
@@ -241,34 +269,37 @@ impl Open {
             return;
         }
         // The member cannot tell which skipped writes precede the change, so it may deliver none of them.
-        let before = jump.and_then(|jump| pass.evidence.log.entry(jump.from));
+        let before = skip.and_then(|skip| pass.evidence.log.entry(skip.from));
         let revision = before.map_or(pass.model.kv_revision(), |entry| entry.applied.kv_revision);
-        self.lost = Some(Loss {
+        self.lost = Some(PermissionLoss {
             index,
             revision,
             refusal,
-            noticed: jump.map_or(index, |jump| jump.to),
+            noticed: skip.map_or(index, |skip| skip.to),
         });
     }
 
     /// Returns a violation if the watch received events after losing its permission, or was cancelled for a wrong
     /// reason. `too_late` means that a compaction justifies the cancellation.
-    fn judge_end(
+    fn check_end(
         &self,
-        pass: &Pass<'_>,
-        call: &Call<'_>,
+        pass: &ReplayPass<'_>,
+        call: &ClientCall<'_>,
         watched: &Watched,
         too_late: bool,
-    ) -> Option<Found> {
+    ) -> Option<WatchViolation> {
         let (end, _) = call.returned?;
-        let reached = pass.evidence.reach.of_member(call.member, end.event);
+        let reached = pass
+            .evidence
+            .applied_indices
+            .of_member(call.member, end.event);
         let lost = self.lost.filter(|lost| lost.index <= reached);
         if let Some(lost) = lost {
             let mut changes = watched.changes.iter();
             if let Some(late) = changes.find(|change| change.revision > lost.revision) {
-                let (because, by) = because(pass, lost);
+                let (reason, by) = describe_loss(pass, lost);
                 let sentence = format!(
-                    "was told of {}, but had to end at revision {}: {because}",
+                    "was told of {}, but had to end at revision {}: {reason}",
                     words::change(late),
                     lost.revision
                 );
@@ -279,18 +310,18 @@ impl Open {
         if too_late || lost.is_some_and(|lost| Refusal::from_message(ended) == Some(lost.refusal)) {
             return None;
         }
-        let (because, by) = lost.map_or_else(
+        let (reason, by) = lost.map_or_else(
             || ("nothing had taken the right to it".to_owned(), None),
-            |lost| because(pass, lost),
+            |lost| describe_loss(pass, lost),
         );
-        let sentence = format!("was ended with `{}`, but {because}", ended.escape_debug());
+        let sentence = format!("was ended with `{}`, but {reason}", ended.escape_debug());
         Some(("P13", sentence, by))
     }
 }
 
 /// Describes why a watch had to end, and returns the call that caused it.
-fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
-    let Loss { index, refusal, .. } = lost;
+fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
+    let PermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
     let by = by.map(|change| change.call);
     let what = by.map_or_else(
@@ -303,16 +334,16 @@ fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
 
 /// Returns a violation unless the received events are a prefix of the written changes. After an incomplete replay, only
 /// events up to the model's revision are checked.
-fn judge_changes(
-    pass: &Pass<'_>,
-    call: &Call<'_>,
+fn check_changes(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
     watched: &Watched,
-    is_whole: bool,
-) -> Option<Found> {
+    is_complete: bool,
+) -> Option<WatchViolation> {
     let known = pass.model.kv_revision();
-    let is_known = |change: &&Change| is_whole || change.revision <= known;
-    let mut told: Vec<&Change> = watched.changes.iter().filter(is_known).collect();
-    let goes_back = told
+    let is_known = |change: &&Change| is_complete || change.revision <= known;
+    let mut received: Vec<&Change> = watched.changes.iter().filter(is_known).collect();
+    let goes_back = received
         .windows(2)
         .find(|two| two[1].revision < two[0].revision);
     if let Some([before, after]) = goes_back {
@@ -320,22 +351,23 @@ fn judge_changes(
         return Some(("P11", format!("was told of {after} after {before}"), None));
     }
     // The model does not define the order of events within one revision.
-    told.sort_unstable();
+    received.sort_unstable();
     let mut written = written(pass, call)?.into_iter();
-    let wrong = told.into_iter().find_map(|told| {
-        let right = written.next();
-        (right.as_ref() != Some(told)).then_some((told, right))
+    let wrong = received.into_iter().find_map(|received| {
+        let expected = written.next();
+        (expected.as_ref() != Some(received)).then_some((received, expected))
     });
-    let (told, right) = wrong?;
-    let right = right.map_or_else(|| "nothing".to_owned(), |right| words::change(&right));
-    let told = words::change(told);
-    let sentence = format!("was told of {told} where {right} came next");
+    let (received, expected) = wrong?;
+    let expected =
+        expected.map_or_else(|| "nothing".to_owned(), |expected| words::change(&expected));
+    let received = words::change(received);
+    let sentence = format!("was told of {received} where {expected} came next");
     Some(("P11", sentence, None))
 }
 
 /// Returns the changes that a watch should receive: those in its range that pass its filters, from its start revision
 /// on.
-fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
+fn written(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };
@@ -346,7 +378,7 @@ fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
 }
 
 /// Returns the first revision that a watch should receive.
-fn first_revision(call: &Call<'_>) -> Option<i64> {
+fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
     match (call.op, call.returned) {
         (
             Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
@@ -360,7 +392,7 @@ fn first_revision(call: &Call<'_>) -> Option<i64> {
 }
 
 /// Returns the events and the ending of a watch, if it was created and its outcome is known.
-fn watched<'c>(call: &Call<'c>) -> Option<&'c Watched> {
+fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
     match call.returned {
         Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),
         _ => None,
@@ -368,9 +400,9 @@ fn watched<'c>(call: &Call<'c>) -> Option<&'c Watched> {
 }
 
 /// Returns every snapshot installation, with the member's applied index before and after it.
-fn jumps(history: &History) -> Vec<Jump> {
+fn snapshot_skips(history: &History) -> Vec<SnapshotSkip> {
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut jumps = Vec::new();
+    let mut skips = Vec::new();
     for (event, happened) in history.events.iter().enumerate() {
         match &happened.what {
             What::Applied(applied) => {
@@ -382,7 +414,7 @@ fn jumps(history: &History) -> Vec<Jump> {
             What::Installed(installed) => {
                 let (member, to) = (installed.member, installed.index);
                 let from = reached.insert(member, to).unwrap_or(0);
-                jumps.push(Jump {
+                skips.push(SnapshotSkip {
                     member,
                     event,
                     from,
@@ -392,5 +424,5 @@ fn jumps(history: &History) -> Vec<Jump> {
             _ => {}
         }
     }
-    jumps
+    skips
 }

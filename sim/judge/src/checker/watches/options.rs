@@ -1,7 +1,7 @@
 //! Checks the options of a watch: filters, previous values and progress notifications. A progress notification must be
 //! neither ahead of the events nor below a revision that the client has seen.
 
-use crate::checker::evidence::Call;
+use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
 use crate::record::{Change, Op, Outcome, Pair, Reply};
 use crate::words;
@@ -17,14 +17,16 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
 
 /// Describes the first wrong previous value or progress notification of a watch. The watch's events must be a prefix of
 /// `written`.
-pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Option<String> {
+pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
     else {
         return None;
     };
     let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
-    if let Some((change, _)) = previous.find(|(change, told)| !is_previous(keys, change, told)) {
+    if let Some((change, _)) =
+        previous.find(|(change, received)| !is_previous(keys, change, received))
+    {
         let change = words::change(change);
         return Some(format!(
             "got {change} without the pair that the key had before"
@@ -33,7 +35,7 @@ pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Opt
     let ahead = reply
         .responses
         .iter()
-        .find_map(|progress| overtaken(progress, written));
+        .find_map(|progress| progress_ahead_of_events(progress, written));
     ahead.or_else(|| progress_goes_back(*start_revision, reply))
 }
 
@@ -59,11 +61,11 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     None
 }
 
-fn is_previous(keys: &Keyspace, change: &Change, told: &Pair) -> bool {
+fn is_previous(keys: &Keyspace, change: &Change, received: &Pair) -> bool {
     let at = |revision| keys.pairs(&change.key, "", revision).pop();
     let before = change.revision.saturating_sub(1);
-    if *told != Pair::default() {
-        return at(before) == Some(told);
+    if *received != Pair::default() {
+        return at(before) == Some(received);
     }
     // One transaction can delete a key and create it again.
     let creates =
@@ -71,7 +73,7 @@ fn is_previous(keys: &Keyspace, change: &Change, told: &Pair) -> bool {
     creates || at(before).is_none() || before < keys.compacted()
 }
 
-fn overtaken(progress: &Reply, written: &[Change]) -> Option<String> {
+fn progress_ahead_of_events(progress: &Reply, written: &[Change]) -> Option<String> {
     let next = written.get(usize::try_from(progress.count).ok()?)?;
     let (revision, change) = (progress.revision, words::change(next));
     (next.revision <= revision)

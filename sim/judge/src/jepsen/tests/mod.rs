@@ -3,7 +3,7 @@
 use super::{Object, Recording};
 use std::path::Path;
 
-fn refusal(text: &[u8], object: Option<Object>) -> String {
+fn read_result(text: &[u8], object: Option<Object>) -> String {
     match Recording::read(Path::new("file"), text, object) {
         Ok(recording) => format!("{} calls", recording.len()),
         Err(error) => error.to_string(),
@@ -90,11 +90,11 @@ const DEFECTS: [(&str, &str); 21] = [
 ];
 
 #[test]
-fn a_defect_is_told_with_its_place() {
+fn each_defect_is_reported_with_its_position() {
     let begin = "{:process 0, :type :invoke, :f :read}\n";
-    for (text, said) in DEFECTS {
-        let found = refusal(text.as_bytes(), None);
-        assert!(found.starts_with(said), "{text}: {found}");
+    for (text, expected) in DEFECTS {
+        let actual = read_result(text.as_bytes(), None);
+        assert!(actual.starts_with(expected), "{text}: {actual}");
     }
     let rows = [
         (
@@ -114,47 +114,49 @@ fn a_defect_is_told_with_its_place() {
             "file:2:1: what begins here is never closed",
         ),
     ];
-    for (text, said) in rows {
-        let found = refusal(format!("{begin}{text}").as_bytes(), None);
-        assert!(found.starts_with(said), "{text}: {found}");
+    for (text, expected) in rows {
+        let actual = read_result(format!("{begin}{text}").as_bytes(), None);
+        assert!(actual.starts_with(expected), "{text}: {actual}");
     }
     let changed =
         "{:process 0 :type :invoke :f :write :value 1}{:process 0 :type :ok :f :write :value 2}";
-    assert!(refusal(changed.as_bytes(), None).contains("has begun with `1` and ends with `2`"));
+    assert!(read_result(changed.as_bytes(), None).contains("has begun with `1` and ends with `2`"));
     let shuffled =
         "{:process 0 :type :invoke :f :read :index 7}{:process 1 :type :invoke :f :read :index 6}";
-    assert!(refusal(shuffled.as_bytes(), None).contains("file:1:45: its `:index` is not above"));
+    assert!(
+        read_result(shuffled.as_bytes(), None).contains("file:1:45: its `:index` is not above")
+    );
 }
 
 #[test]
-fn a_model_that_does_not_fit_is_refused() {
+fn model_that_lacks_an_invoked_function_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
-        refusal(text, Some(Object::Register)),
+        read_result(text, Some(Object::Register)),
         "file:1:30: the model register does not know `:cas`, only :read, :write; the model cas-register does"
     );
-    assert_eq!(refusal(text, Some(Object::CasRegister)), "1 calls");
+    assert_eq!(read_result(text, Some(Object::CasRegister)), "1 calls");
 }
 
 #[test]
-fn what_is_no_text_is_refused() {
+fn utf16_and_binary_input_is_rejected() {
     let utf_16: Vec<u8> = "\u{feff}{:process 0}"
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
     assert_eq!(
-        refusal(&utf_16, None),
+        read_result(&utf_16, None),
         "file:1:1: the text is in UTF-16; save it in UTF-8"
     );
     assert_eq!(
-        refusal(b"{:process\n \xff", None),
+        read_result(b"{:process\n \xff", None),
         "file:2:2: not text: the bytes are not UTF-8"
     );
-    assert!(refusal(&[0; 100], None).starts_with("file:1:1: this is no history"));
+    assert!(read_result(&[0; 100], None).starts_with("file:1:1: this is no history"));
 }
 
 #[test]
-fn no_depth_ends_the_program() {
+fn deep_nesting_is_rejected_without_stack_overflow() {
     for (open, close) in [
         ("[", "]"),
         ("{:a ", "}"),
@@ -165,30 +167,30 @@ fn no_depth_ends_the_program() {
     ] {
         for close in ["", close] {
             let (open, close) = (open.repeat(100_000), close.repeat(100_000));
-            let found = refusal(format!("{{:process {open}{close}").as_bytes(), None);
+            let actual = read_result(format!("{{:process {open}{close}").as_bytes(), None);
             assert!(
-                found.contains("more than 100 values within each other"),
-                "{found}"
+                actual.contains("more than 100 values within each other"),
+                "{actual}"
             );
         }
     }
 }
 
 #[test]
-fn a_changed_file_is_read_or_refused() {
+fn truncated_or_corrupted_input_never_causes_a_panic() {
     let text = "[{:process 0, :type :invoke, :f :cas, :value [1 \"\\u00e9\\n\"]}\n\
                 #op{:process 0, :type :ok, :f :cas, :value #{1, [:a \\b]}, :time 1.5e3} ; é\n]";
     let text = text.as_bytes();
-    let signs = b"[](){}#_\\\"; \n:^0\xff";
+    let special_bytes = b"[](){}#_\\\"; \n:^0\xff";
     for at in 0..text.len() {
-        refusal(&text[..at], None);
-        refusal(&text[at..], None);
-        for sign in signs {
+        read_result(&text[..at], None);
+        read_result(&text[at..], None);
+        for byte in special_bytes {
             let mut changed = text.to_vec();
-            changed[at] = *sign;
-            refusal(&changed, None);
-            changed.insert(at, *sign);
-            refusal(&changed, None);
+            changed[at] = *byte;
+            read_result(&changed, None);
+            changed.insert(at, *byte);
+            read_result(&changed, None);
         }
     }
 }

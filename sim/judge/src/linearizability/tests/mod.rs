@@ -1,5 +1,5 @@
 //! Tests of the linearizability checker.
 
-mod brute;
-mod small;
+mod brute_force;
+mod random_histories;
 mod verdicts;

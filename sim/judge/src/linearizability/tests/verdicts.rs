@@ -5,7 +5,7 @@ use crate::objects::{Register, RegisterAnswer, RegisterCall};
 use crate::verdict::VerdictKind;
 
 /// Returns a history in which 200 values are written and read in sequence, followed by a stale read of the first value.
-fn long_and_wrong() -> History<Register> {
+fn long_history_with_stale_read() -> History<Register> {
     let mut history = History::new();
     for value in 0..200 {
         let value = value.to_string();
@@ -20,12 +20,12 @@ fn long_and_wrong() -> History<Register> {
 }
 
 #[test]
-fn an_explanation_has_no_call_too_many() {
-    let verdict = check(&Register::default(), &long_and_wrong());
+fn explanation_lists_a_minimal_counterexample() {
+    let verdict = check(&Register::default(), &long_history_with_stale_read());
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert_eq!(verdict.property.as_deref(), Some("LIN"));
-    let said = "late: read 0 (events 801 to 802) has no place in the order: the state was 199 at that time";
-    assert!(verdict.sentence.ends_with(said), "{}", verdict.sentence);
+    let suffix = "late: read 0 (events 801 to 802) has no place in the order: the state was 199 at that time";
+    assert!(verdict.sentence.ends_with(suffix), "{}", verdict.sentence);
     let expected = [
         "no order explains the answers of these 3 calls; without any one of them, there is one:",
         "  writer: write 0 (events 1 to 2)",
@@ -37,7 +37,7 @@ fn an_explanation_has_no_call_too_many() {
 }
 
 #[test]
-fn what_is_not_settled_is_not_ok() {
+fn history_without_responses_or_over_budget_is_undecided() {
     let mut history = History::new();
     let none = check(&Register::default(), &history);
     assert_eq!(none.kind, VerdictKind::Undecided);
@@ -49,7 +49,11 @@ fn what_is_not_settled_is_not_ok() {
         steps: 100,
         states: 100,
     };
-    let verdict = check_within(&Register::default(), &long_and_wrong(), budget);
+    let verdict = check_within(
+        &Register::default(),
+        &long_history_with_stale_read(),
+        budget,
+    );
     assert_eq!(verdict.kind, VerdictKind::Undecided);
     assert_eq!(
         verdict.sentence,
@@ -58,8 +62,8 @@ fn what_is_not_settled_is_not_ok() {
 }
 
 #[test]
-fn what_nobody_wrote_is_wrong_however_many_orders_there_are() {
-    let mut history = long_and_wrong();
+fn read_of_unwritten_value_is_a_violation_even_over_budget() {
+    let mut history = long_history_with_stale_read();
     let call = history.invoke("late", RegisterCall::read(""));
     history.answer(call, RegisterAnswer::Value("never written".into()));
     let budget = Budget {

@@ -2,8 +2,8 @@
 
 mod selection;
 
-use super::fingerprint::Blend;
-use super::leases::Leases;
+use super::fingerprint::FingerprintHasher;
+use super::leases::LeaseTable;
 use super::refusal::Refusal;
 use super::span::Span;
 use crate::record::{Change, Op, Pair, Reply};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// One version of a key. A version without a pair is a tombstone.
 #[derive(Clone, Debug)]
-struct Version {
+struct KeyVersion {
     revision: i64,
     pair: Option<Arc<Pair>>,
 }
@@ -25,10 +25,10 @@ pub(crate) struct Keyspace {
     revision: i64,
     /// Oldest readable revision. Negative until the first compaction.
     compacted: i64,
-    keys: OrdMap<Text, Vector<Version>>,
-    pub(super) leases: Leases,
+    keys: OrdMap<Text, Vector<KeyVersion>>,
+    pub(super) leases: LeaseTable,
     /// XOR of the fingerprints of all versions of all keys.
-    blend: u128,
+    versions_hash: u128,
 }
 
 impl Default for Keyspace {
@@ -37,8 +37,8 @@ impl Default for Keyspace {
             revision: 1,
             compacted: -1,
             keys: OrdMap::new(),
-            leases: Leases::default(),
-            blend: 0,
+            leases: LeaseTable::default(),
+            versions_hash: 0,
         }
     }
 }
@@ -62,10 +62,10 @@ impl Keyspace {
 
     /// Returns a hash of the revisions, all key versions and the leases. Collisions are negligible.
     pub(crate) fn fingerprint(&self) -> u128 {
-        let mut blend = Blend::of("keys");
-        blend.number(self.revision.cast_unsigned());
-        blend.number(self.compacted.cast_unsigned());
-        self.blend ^ self.leases.fingerprint() ^ blend.finish()
+        let mut hasher = FingerprintHasher::of("keys");
+        hasher.number(self.revision.cast_unsigned());
+        hasher.number(self.compacted.cast_unsigned());
+        self.versions_hash ^ self.leases.fingerprint() ^ hasher.finish()
     }
 
     /// Checks the call's preconditions on leases, keys and revisions.
@@ -126,9 +126,9 @@ impl Keyspace {
 
     /// Executes a key-value call. Increments the revision once if the call changes anything.
     pub(crate) fn perform(&mut self, op: &Op) -> Reply {
-        let mut work = self.begin();
-        let mut reply = work.run(op);
-        if work.changed() {
+        let mut txn = self.begin();
+        let mut reply = txn.run(op);
+        if txn.changed() {
             self.revision += 1;
         }
         reply.revision = self.revision;
@@ -231,18 +231,18 @@ impl Keyspace {
 
     /// Adds a version of a key, or a tombstone if `pair` is `None`.
     pub(super) fn write(&mut self, key: &Text, revision: i64, pair: Option<Pair>) {
-        let mut blend = Blend::of("version");
-        blend.text(key);
-        blend.number(revision.cast_unsigned());
+        let mut hasher = FingerprintHasher::of("version");
+        hasher.text(key);
+        hasher.number(revision.cast_unsigned());
         if let Some(pair) = &pair {
-            blend.text(&pair.value);
-            blend.number(pair.create_revision.cast_unsigned());
-            blend.number(pair.version.cast_unsigned());
+            hasher.text(&pair.value);
+            hasher.number(pair.create_revision.cast_unsigned());
+            hasher.number(pair.version.cast_unsigned());
         }
-        self.blend ^= blend.finish();
+        self.versions_hash ^= hasher.finish();
         self.leases.attach(key, 0); // A put with a lease attaches the key again afterwards.
         let pair = pair.map(Arc::new);
         let versions = self.keys.entry(key.clone()).or_default();
-        versions.push_back(Version { revision, pair });
+        versions.push_back(KeyVersion { revision, pair });
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that the unobserved writes can be matched to the revisions that no known call created, given the observations
 //! of each key.
 
-use super::{Facts, Known};
+use super::{KeyFacts, KeyObservations};
 use crate::model::Keyspace;
 use crate::record::Pair;
 use std::cmp::Reverse;
@@ -10,15 +10,15 @@ use std::ops::Bound;
 
 /// The revisions after `low`, up to and including `high`, with the unobserved writes to one key among them.
 #[derive(Clone, Copy, Debug)]
-struct Stretch {
+struct RevisionInterval {
     low: i64,
     high: i64,
-    unknown: Unknown,
+    writes: UnobservedWrites,
 }
 
 /// Number of unobserved writes to a key within an interval of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unknown {
+enum UnobservedWrites {
     /// Exactly this many puts, as the key's versions show.
     Exactly(i64),
     /// At least a deletion, possibly with further writes.
@@ -27,17 +27,17 @@ enum Unknown {
     Any,
 }
 
-impl Unknown {
+impl UnobservedWrites {
     fn at_least(self) -> i64 {
         match self {
-            Unknown::Exactly(count) => count,
-            Unknown::AtLeastOne => 1,
-            Unknown::Any => 0,
+            UnobservedWrites::Exactly(count) => count,
+            UnobservedWrites::AtLeastOne => 1,
+            UnobservedWrites::Any => 0,
         }
     }
 }
 
-impl Known<'_> {
+impl KeyObservations<'_> {
     /// Returns whether a known call may have deleted the key after revision `first`, up to and including `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
         first < last
@@ -59,93 +59,101 @@ impl Known<'_> {
 }
 
 /// Number of revisions ahead of the current one for which writes are matched.
-const AHEAD: i64 = 300;
+const LOOKAHEAD_REVISIONS: i64 = 300;
 
-impl Facts<'_> {
+impl KeyFacts<'_> {
     /// Returns whether the unobserved writes can be matched one-to-one to the revisions that no known call created.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
-        if self.is_blurred {
+        if self.has_multi_key_writes {
             return true;
         }
         let from = keys.revision();
-        let mut stretches = Vec::new();
-        for (name, known) in &self.keys {
-            if !self.cut(known, keys.pair(name), from, &mut stretches) {
+        let mut intervals = Vec::new();
+        for (name, observations) in &self.keys {
+            if !self.split_into_intervals(observations, keys.pair(name), from, &mut intervals) {
                 return false;
             }
         }
-        stretches.sort_unstable_by_key(|stretch| stretch.low);
+        intervals.sort_unstable_by_key(|interval| interval.low);
         // If each side can be fully matched, both can be at once (Mendelsohn and Dulmage), so the sides are checked
         // separately.
-        self.have_revisions(from, &stretches) && self.have_writes(from, &stretches)
+        self.all_writes_get_revisions(from, &intervals)
+            && self.all_revisions_get_writes(from, &intervals)
     }
 
     /// Splits a key's observations after revision `from` into intervals with their unobserved writes, and appends these
     /// to `to`. Returns whether the key can reach all of its observed states.
-    fn cut(
+    fn split_into_intervals(
         &self,
-        known: &Known<'_>,
+        observations: &KeyObservations<'_>,
         pair: Option<&Pair>,
         from: i64,
-        to: &mut Vec<Stretch>,
+        to: &mut Vec<RevisionInterval>,
     ) -> bool {
-        let mut push = |low: i64, high: i64, unknown: Unknown| {
+        let mut push = |low: i64, high: i64, writes: UnobservedWrites| {
             if high > low {
-                to.push(Stretch { low, high, unknown });
+                to.push(RevisionInterval { low, high, writes });
             }
         };
         let (mut last, mut low) = (pair, from);
-        for (at, seen) in known.seen.range(from..from.saturating_add(AHEAD)) {
+        for (at, seen) in observations
+            .seen
+            .range(from..from.saturating_add(LOOKAHEAD_REVISIONS))
+        {
             // A pair that existed before must have been deleted within the interval.
-            let goes = |low: i64, high: i64| match last {
-                Some(_) if !known.is_deleted(low, high) => Unknown::AtLeastOne,
-                _ => Unknown::Any,
+            let deletions = |low: i64, high: i64| match last {
+                Some(_) if !observations.is_deleted(low, high) => UnobservedWrites::AtLeastOne,
+                _ => UnobservedWrites::Any,
             };
             match (last, seen) {
-                (_, None) => push(low, *at, goes(low, *at)),
+                (_, None) => push(low, *at, deletions(low, *at)),
                 (Some(last), Some(seen)) if last.create_revision == seen.create_revision => {
                     // The key was not written between the observed pair's mod revision and the observation.
-                    let missing = self.missing(known, last, seen);
+                    let missing = self.missing_puts(observations, last, seen);
                     if missing < 0 || seen.mod_revision < last.mod_revision {
                         return false;
                     }
-                    push(low, seen.mod_revision, Unknown::Exactly(missing));
+                    push(low, seen.mod_revision, UnobservedWrites::Exactly(missing));
                 }
                 (_, Some(seen)) => {
-                    let born = seen.create_revision;
-                    if born <= low {
+                    let created = seen.create_revision;
+                    if created <= low {
                         return false; // The pair would have had to be created earlier.
                     }
                     push(
                         low,
-                        born.saturating_sub(1),
-                        goes(low, born.saturating_sub(1)),
+                        created.saturating_sub(1),
+                        deletions(low, created.saturating_sub(1)),
                     );
-                    let is_made = self.writers.contains_key(&born);
+                    let is_attributed = self.writers.contains_key(&created);
                     push(
-                        born.saturating_sub(1),
-                        born,
-                        Unknown::Exactly(i64::from(!is_made)),
+                        created.saturating_sub(1),
+                        created,
+                        UnobservedWrites::Exactly(i64::from(!is_attributed)),
                     );
-                    let puts = known.puts_between(born, seen.mod_revision);
+                    let puts = observations.puts_between(created, seen.mod_revision);
                     let missing = seen.version.saturating_sub(1).saturating_sub(puts);
                     if missing < 0 {
                         return false;
                     }
-                    push(born, seen.mod_revision, Unknown::Exactly(missing));
+                    push(
+                        created,
+                        seen.mod_revision,
+                        UnobservedWrites::Exactly(missing),
+                    );
                 }
             }
             (last, low) = (*seen, (*at).max(low));
         }
-        push(low, i64::MAX, Unknown::Any);
+        push(low, i64::MAX, UnobservedWrites::Any);
         true
     }
 
     /// Returns whether every necessary write can get its own revision. Assigning by earliest deadline first is optimal
     /// (Jackson's rule).
-    fn have_revisions(&self, from: i64, stretches: &[Stretch]) -> bool {
-        let needed = |stretch: &&Stretch| stretch.unknown.at_least() > 0;
-        let mut waiting = stretches.iter().filter(needed).peekable();
+    fn all_writes_get_revisions(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
+        let needed = |interval: &&RevisionInterval| interval.writes.at_least() > 0;
+        let mut waiting = intervals.iter().filter(needed).peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut slot = from;
         loop {
@@ -155,9 +163,9 @@ impl Facts<'_> {
                 };
                 slot = slot.max(next.low);
             }
-            slot = self.unmade_after(slot);
-            while let Some(stretch) = waiting.next_if(|stretch| stretch.low < slot) {
-                open.push(Reverse((stretch.high, stretch.unknown.at_least())));
+            slot = self.next_unattributed(slot);
+            while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
+                open.push(Reverse((interval.high, interval.writes.at_least())));
             }
             let Some(Reverse((high, count))) = open.pop() else {
                 continue;
@@ -172,7 +180,7 @@ impl Facts<'_> {
     }
 
     /// Returns the first revision after `revision` that no known call created.
-    fn unmade_after(&self, revision: i64) -> i64 {
+    fn next_unattributed(&self, revision: i64) -> i64 {
         let mut next = revision.saturating_add(1);
         let from = self.writes.partition_point(|made| *made < next);
         for made in &self.writes[from..] {
@@ -186,26 +194,26 @@ impl Facts<'_> {
 
     /// Returns whether every revision that no known call created, up to the last known one, can be assigned to an
     /// unobserved write.
-    fn have_writes(&self, from: i64, stretches: &[Stretch]) -> bool {
+    fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
-        let last = last.min(from.saturating_add(AHEAD));
-        let mut waiting = stretches.iter().peekable();
+        let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));
+        let mut waiting = intervals.iter().peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut any_until = from;
         let mut slot = from;
         loop {
-            slot = self.unmade_after(slot);
+            slot = self.next_unattributed(slot);
             if slot > last {
                 return true;
             }
-            while let Some(stretch) = waiting.next_if(|stretch| stretch.low < slot) {
-                match stretch.unknown {
-                    Unknown::Exactly(count) if count > 0 => {
-                        open.push(Reverse((stretch.high, count)));
+            while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
+                match interval.writes {
+                    UnobservedWrites::Exactly(count) if count > 0 => {
+                        open.push(Reverse((interval.high, count)));
                     }
-                    Unknown::Exactly(_) => {}
-                    Unknown::Any | Unknown::AtLeastOne => {
-                        any_until = any_until.max(stretch.high);
+                    UnobservedWrites::Exactly(_) => {}
+                    UnobservedWrites::Any | UnobservedWrites::AtLeastOne => {
+                        any_until = any_until.max(interval.high);
                     }
                 }
             }

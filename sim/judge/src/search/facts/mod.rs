@@ -6,7 +6,7 @@
 
 mod matching;
 
-use super::calls::{Call, Told};
+use super::calls::{CallResult, ObservedCall};
 use crate::model::{Keyspace, Span};
 use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use std::ops::Bound;
 
 /// Position of a call among the key-value revisions, derived from its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct At {
+pub(super) struct RevisionPosition {
     /// Revision of the state in which the call was decided.
     pub(super) revision: i64,
     /// Whether the call created the next revision.
@@ -23,7 +23,7 @@ pub(super) struct At {
 
 /// Observations of one key.
 #[derive(Debug, Default)]
-struct Known<'h> {
+struct KeyObservations<'h> {
     /// The pair that a read found at each revision, or `None` if the key was absent.
     seen: BTreeMap<i64, Option<&'h Pair>>,
     /// Revisions at which required calls put the key.
@@ -34,53 +34,53 @@ struct Known<'h> {
 
 /// Facts about all keys, derived from the responses of required calls.
 #[derive(Debug, Default)]
-pub(super) struct Facts<'h> {
-    keys: BTreeMap<&'h str, Known<'h>>,
+pub(super) struct KeyFacts<'h> {
+    keys: BTreeMap<&'h str, KeyObservations<'h>>,
     /// Revisions that required calls created, in ascending order.
     writes: Vec<i64>,
     /// The required call that created each revision.
     writers: BTreeMap<i64, usize>,
     /// Whether a call of unknown outcome may write several keys at once, so that writes do not map one-to-one to
     /// revisions.
-    is_blurred: bool,
+    has_multi_key_writes: bool,
     /// The observed pairs that each revision wrote.
-    wrote: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
+    pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
 }
 
 /// Priority with which the search tries a write of unknown outcome. Smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(super) enum WritePriority {
     /// An observation at this revision requires such a write before it.
-    By(i64),
+    NeededBy(i64),
     /// No observation depends on the write.
-    Nobody,
+    Unobserved,
     /// Another write would have to undo this one.
-    Harm,
+    Conflicting,
 }
 
 /// A pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
-pub(super) struct Orphan {
+pub(super) struct UnwrittenPair {
     pub(super) revision: i64,
     pub(super) key: String,
 }
 
-impl<'h> Facts<'h> {
+impl<'h> KeyFacts<'h> {
     /// Collects the facts from the responses of the required calls. `at` holds each call's position among the
     /// revisions.
     pub(super) fn of(
-        calls: &[Call<'h>],
+        calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<At>],
-    ) -> Facts<'h> {
-        let mut facts = Facts::default();
+        at: &[Option<RevisionPosition>],
+    ) -> KeyFacts<'h> {
+        let mut facts = KeyFacts::default();
         for call in calls {
-            facts.name_keys(call.op);
+            facts.register_keys(call.op);
         }
         for id in required {
-            if let (Told::Done(reply), Some(at)) = (calls[*id].told, at[*id]) {
-                facts.take(calls[*id].op, reply, at);
+            if let (CallResult::Done(reply), Some(at)) = (calls[*id].result, at[*id]) {
+                facts.record_reply(calls[*id].op, reply, at);
                 if at.writes {
                     facts.writes.push(at.revision.saturating_add(1));
                     facts.writers.insert(at.revision.saturating_add(1), *id);
@@ -88,18 +88,22 @@ impl<'h> Facts<'h> {
             }
         }
         facts.writes.sort_unstable();
-        facts.is_blurred = optional.iter().any(|id| writes_several(calls[*id].op));
-        let seen = facts.keys.iter().flat_map(|(key, known)| {
-            let pairs = known.seen.values().flatten();
+        facts.has_multi_key_writes = optional.iter().any(|id| writes_several(calls[*id].op));
+        let seen = facts.keys.iter().flat_map(|(key, observations)| {
+            let pairs = observations.seen.values().flatten();
             pairs.map(move |pair| (pair.mod_revision, *key, *pair))
         });
         for (revision, key, pair) in seen {
-            facts.wrote.entry(revision).or_default().insert(key, pair);
+            facts
+                .pairs_by_revision
+                .entry(revision)
+                .or_default()
+                .insert(key, pair);
         }
         facts
     }
 
-    fn name_keys(&mut self, op: &'h Op) {
+    fn register_keys(&mut self, op: &'h Op) {
         match op {
             Op::Put { key, .. } => {
                 self.keys.entry(key).or_default();
@@ -108,14 +112,14 @@ impl<'h> Facts<'h> {
                 success, failure, ..
             } => {
                 for op in success.iter().chain(failure) {
-                    self.name_keys(op);
+                    self.register_keys(op);
                 }
             }
             _ => {}
         }
     }
 
-    fn take(&mut self, op: &'h Op, reply: &'h Reply, at: At) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: RevisionPosition) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -128,19 +132,20 @@ impl<'h> Facts<'h> {
                 count_only,
                 ..
             } => {
-                let whole = !count_only && (*limit == 0 || reply.kvs.len() as i64 == reply.count);
-                if whole {
-                    let then = if *revision > 0 {
+                let is_complete =
+                    !count_only && (*limit == 0 || reply.kvs.len() as i64 == reply.count);
+                if is_complete {
+                    let read_revision = if *revision > 0 {
                         *revision
                     } else {
                         at.revision
                     };
-                    self.see(key, range_end, &reply.kvs, then);
+                    self.record_range(key, range_end, &reply.kvs, read_revision);
                 }
             }
             Op::Put { key, prev_kv, .. } => {
                 if *prev_kv {
-                    self.see(key, "", &reply.kvs, at.revision);
+                    self.record_range(key, "", &reply.kvs, at.revision);
                 }
                 self.note_puts(op, reply, at.revision.saturating_add(1));
             }
@@ -150,7 +155,7 @@ impl<'h> Facts<'h> {
                 prev_kv,
             } => {
                 if *prev_kv || reply.count == 0 {
-                    self.see(key, range_end, &reply.kvs, at.revision);
+                    self.record_range(key, range_end, &reply.kvs, at.revision);
                 }
                 self.note_deletes(op, at);
             }
@@ -165,7 +170,7 @@ impl<'h> Facts<'h> {
                 let each = branch.iter().zip(&reply.responses);
                 // Use only the reads before the first write, because later reads see the transaction's own changes.
                 for (op, reply) in each.take_while(|(op, _)| matches!(op, Op::Get { .. })) {
-                    self.take(op, reply, at);
+                    self.record_reply(op, reply, at);
                 }
                 if at.writes {
                     self.note_puts(op, reply, at.revision.saturating_add(1));
@@ -195,16 +200,16 @@ impl<'h> Facts<'h> {
     }
 
     /// Records that the operation may have deleted the keys in its ranges.
-    fn note_deletes(&mut self, op: &Op, at: At) {
+    fn note_deletes(&mut self, op: &Op, at: RevisionPosition) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
                 let span = Span::new(key, range_end);
                 let from = (Bound::Included(key.as_str()), Bound::Unbounded);
-                for (name, known) in self.keys.range_mut::<str, _>(from) {
+                for (name, observations) in self.keys.range_mut::<str, _>(from) {
                     if span.ends_before(name) {
                         break;
                     }
-                    known.deletes.insert(at.revision.saturating_add(1));
+                    observations.deletes.insert(at.revision.saturating_add(1));
                 }
             }
             Op::Txn {
@@ -219,7 +224,11 @@ impl<'h> Facts<'h> {
     }
 
     /// Records the revisions that calls of unknown outcome have been shown to create.
-    pub(super) fn adopt(&mut self, calls: &[Call<'h>], pinned: &BTreeMap<usize, i64>) {
+    pub(super) fn record_pinned(
+        &mut self,
+        calls: &[ObservedCall<'h>],
+        pinned: &BTreeMap<usize, i64>,
+    ) {
         for (id, revision) in pinned {
             self.writes.push(*revision);
             self.writers.insert(*revision, *id);
@@ -231,9 +240,9 @@ impl<'h> Facts<'h> {
     }
 
     /// Records the contents of a key range at a revision.
-    fn see(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
+    fn record_range(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
         let span = Span::new(key, range_end);
-        for (name, known) in self
+        for (name, observations) in self
             .keys
             .range_mut::<str, _>((Bound::Included(key), Bound::Unbounded))
         {
@@ -241,15 +250,15 @@ impl<'h> Facts<'h> {
                 break;
             }
             let found = pairs.iter().find(|pair| pair.key == *name);
-            known.seen.insert(revision, found);
+            observations.seen.insert(revision, found);
         }
     }
 
     /// Returns whether the keys that `op` wrote are consistent with all later observations. `after` is the state at the
     /// revision that `op` created.
-    pub(super) fn allow(&self, op: &Op, after: &Keyspace) -> bool {
+    pub(super) fn is_write_consistent(&self, op: &Op, after: &Keyspace) -> bool {
         let revision = after.revision();
-        let made = self.wrote.get(&revision).into_iter().flatten();
+        let made = self.pairs_by_revision.get(&revision).into_iter().flatten();
         for (key, pair) in made {
             if after.pair(key) != Some(*pair) {
                 return false;
@@ -258,7 +267,7 @@ impl<'h> Facts<'h> {
         let mut fits = true;
         for_each_written(op, &mut |key, range_end| {
             let span = Span::new(key, range_end);
-            for (name, known) in self
+            for (name, observations) in self
                 .keys
                 .range::<str, _>((Bound::Included(key), Bound::Unbounded))
             {
@@ -267,15 +276,20 @@ impl<'h> Facts<'h> {
                 }
                 let written = after.pair(name);
                 let is_new = written.is_none_or(|pair| pair.mod_revision == revision);
-                fits &= !is_new || self.fits(known, written, revision);
+                fits &= !is_new || self.fits(observations, written, revision);
             }
         });
         fits
     }
 
     /// Returns whether a key that was written or deleted at `revision` can reach its next observed state.
-    fn fits(&self, known: &Known<'_>, written: Option<&Pair>, revision: i64) -> bool {
-        let Some((_, Some(seen))) = known.seen.range(revision..).next() else {
+    fn fits(
+        &self,
+        observations: &KeyObservations<'_>,
+        written: Option<&Pair>,
+        revision: i64,
+    ) -> bool {
+        let Some((_, Some(seen))) = observations.seen.range(revision..).next() else {
             return true;
         };
         if seen.mod_revision <= revision || seen.create_revision > revision {
@@ -285,15 +299,15 @@ impl<'h> Facts<'h> {
         let Some(written) = written else {
             return false; // The key is deleted here, but is later seen with an earlier create revision.
         };
-        let missing = self.missing(known, written, seen);
+        let missing = self.missing_puts(observations, written, seen);
         written.create_revision == seen.create_revision
             && missing >= 0
-            && missing <= self.unmade(revision, seen.mod_revision)
+            && missing <= self.count_unattributed(revision, seen.mod_revision)
     }
 
     /// Returns the number of puts by calls of unknown outcome that must lie between `pair` and the key's next
     /// observation.
-    fn missing(&self, known: &Known<'_>, pair: &Pair, seen: &Pair) -> i64 {
+    fn missing_puts(&self, observations: &KeyObservations<'_>, pair: &Pair, seen: &Pair) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
         }
@@ -301,14 +315,15 @@ impl<'h> Facts<'h> {
             Bound::Excluded(pair.mod_revision),
             Bound::Included(seen.mod_revision),
         );
-        let by_known = i64::try_from(known.puts.range((from, to)).count()).unwrap_or(i64::MAX);
+        let by_known =
+            i64::try_from(observations.puts.range((from, to)).count()).unwrap_or(i64::MAX);
         seen.version
             .saturating_sub(pair.version)
             .saturating_sub(by_known)
     }
 
     /// Counts the revisions after `first`, up to and including `last`, that no required call created.
-    fn unmade(&self, first: i64, last: i64) -> i64 {
+    fn count_unattributed(&self, first: i64, last: i64) -> i64 {
         let upto = |revision: i64| self.writes.partition_point(|made| *made <= revision);
         let made = upto(last) - upto(first);
         last.saturating_sub(first)
@@ -316,30 +331,30 @@ impl<'h> Facts<'h> {
     }
 
     /// Returns the priority of a write of unknown outcome in this state. Smaller values are tried first.
-    pub(super) fn need(&self, op: &Op, state: &Keyspace) -> Need {
+    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WritePriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
-            return Need::Nobody;
+            return WritePriority::Unobserved;
         };
-        let Some(known) = self.keys.get(key.as_str()) else {
-            return Need::Nobody;
+        let Some(observations) = self.keys.get(key.as_str()) else {
+            return WritePriority::Unobserved;
         };
-        let Some((at, seen)) = known.seen.range(state.revision()..).next() else {
-            return Need::Nobody;
+        let Some((at, seen)) = observations.seen.range(state.revision()..).next() else {
+            return WritePriority::Unobserved;
         };
         let pair = state.pair(key);
         let is_put = matches!(op, Op::Put { .. });
         match (pair, seen) {
             (Some(pair), Some(seen)) if pair.create_revision == seen.create_revision => {
-                if is_put && self.missing(known, pair, seen) > 0 {
-                    return Need::By(seen.mod_revision);
+                if is_put && self.missing_puts(observations, pair, seen) > 0 {
+                    return WritePriority::NeededBy(seen.mod_revision);
                 }
-                Need::Nobody
+                WritePriority::Unobserved
             }
             // The current pair must be deleted before the next observation.
-            (Some(_), _) if !is_put => Need::By(*at),
+            (Some(_), _) if !is_put => WritePriority::NeededBy(*at),
             // A pair that is put now would have to be deleted again.
-            (None, _) if is_put => Need::Harm,
-            _ => Need::Nobody,
+            (None, _) if is_put => WritePriority::Conflicting,
+            _ => WritePriority::Unobserved,
         }
     }
 
@@ -350,29 +365,29 @@ impl<'h> Facts<'h> {
     /// Returns an observed pair that no call can have written.
     pub(super) fn pin(
         &self,
-        calls: &[Call<'_>],
+        calls: &[ObservedCall<'_>],
         optional: &[usize],
-    ) -> Result<BTreeMap<usize, i64>, Orphan> {
+    ) -> Result<BTreeMap<usize, i64>, UnwrittenPair> {
         let mut pinned = BTreeMap::new();
-        for (revision, pairs) in &self.wrote {
-            let can_have = |id: &usize| {
+        for (revision, pairs) in &self.pairs_by_revision {
+            let can_have_written = |id: &usize| {
                 let op = calls[*id].op;
                 pairs
                     .iter()
                     .all(|(key, pair)| may_write(op, key, &pair.value))
             };
-            let orphan = Orphan {
+            let orphan = UnwrittenPair {
                 revision: *revision,
                 key: pairs.keys().next().copied().unwrap_or_default().to_owned(),
             };
             if let Some(writer) = self.writers.get(revision) {
-                if !can_have(writer) {
+                if !can_have_written(writer) {
                     return Err(orphan);
                 }
                 continue;
             }
-            let mut able = optional.iter().copied().filter(can_have);
-            match (able.next(), able.next()) {
+            let mut writers = optional.iter().copied().filter(can_have_written);
+            match (writers.next(), writers.next()) {
                 (None, _) => return Err(orphan),
                 // Only puts are pinned. A transaction's branch is unknown, and so are its other writes.
                 (Some(id), None) if matches!(calls[id].op, Op::Put { .. }) => {

@@ -1,29 +1,32 @@
 //! Selects and ranks the calls that may be placed next. The most promising candidate comes last.
 
-use super::super::state::{State, Step};
-use super::{AHEAD, Found, Search};
+use super::super::state::{SearchState, StepResult};
+use super::{LOOKAHEAD_EVENTS, OrderResult, OrderSearch};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Percentage of choice points at which a randomised search tries optional calls before required ones.
-const EAGER: u64 = 3;
+const OPTIONAL_FIRST_PERCENT: u64 = 3;
 
 /// Percentage of adjacent optional candidates that a randomised search swaps.
-const SWAPPED: u64 = 20;
+const SWAP_PERCENT: u64 = 20;
 
-impl Search<'_, '_, '_, '_> {
+impl OrderSearch<'_, '_, '_, '_> {
     /// Returns the first candidates to try in this state, and whether they include the optional calls.
-    pub(super) fn candidates(&mut self, state: &State) -> (Vec<(usize, bool, State)>, bool) {
+    pub(super) fn candidates(
+        &mut self,
+        state: &SearchState,
+    ) -> (Vec<(usize, bool, SearchState)>, bool) {
         let mut found = self.next_required(state);
-        let widened = self.is_lucky(EAGER);
-        if widened {
+        let has_optional = self.should_deviate(OPTIONAL_FIRST_PERCENT);
+        if has_optional {
             found.extend(self.next_optional(state));
         }
-        (found, widened)
+        (found, has_optional)
     }
 
     /// Returns the required calls that may come next, with the earliest deadline last.
-    fn next_required(&mut self, state: &State) -> Vec<(usize, bool, State)> {
+    fn next_required(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
         let mut next = self.required.first();
@@ -33,11 +36,13 @@ impl Search<'_, '_, '_, '_> {
                 continue;
             }
             match self.step(state, id) {
-                Step::New(after) if self.permits(id, state, &after) => {
+                StepResult::Changed(after) if self.permits(id, state, &after) => {
                     found.push((id, true, after));
                 }
                 // The call is valid here without changing the state.
-                Step::Same if !self.must_change(id) => found.push((id, false, state.clone())),
+                StepResult::Unchanged if !self.must_change(id) => {
+                    found.push((id, false, state.clone()))
+                }
                 _ => {}
             }
         }
@@ -47,51 +52,55 @@ impl Search<'_, '_, '_, '_> {
 
     /// Returns the optional calls that may come next, with the most useful last. Calls that make the most urgent
     /// required call valid rank highest, followed by those that are needed soonest.
-    pub(super) fn next_optional(&mut self, state: &State) -> Vec<(usize, bool, State)> {
+    pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
         let urgent = self.ends.first().map(|(_, id)| *id);
-        let wanted = self.wanted(state);
+        let wanted = self.needed_by_slices(state);
         let mut next = self.optional.first();
         while let Some(id) = next.filter(|id| self.problem.sent(*id) < deadline) {
             next = self.optional.after(id);
-            let twin = self.problem.twin[id].filter(|twin| self.optional.holds(*twin));
+            let twin = self.problem.twin[id].filter(|twin| self.optional.was_created_with(*twin));
             if twin.is_some_and(|twin| !self.placed[twin]) || !self.may_be_next(id, state) {
                 continue;
             }
-            if let Step::New(after) = self.step(state, id)
+            if let StepResult::Changed(after) = self.step(state, id)
                 && self.permits(id, state, &after)
             {
-                let helps =
-                    urgent.is_some_and(|urgent| !matches!(self.step(&after, urgent), Step::Wrong));
+                let helps = urgent.is_some_and(|urgent| {
+                    !matches!(self.step(&after, urgent), StepResult::Invalid)
+                });
                 let op = self.problem.call(id).op;
-                let of_key = self.problem.facts().need(op, state.model.keys());
-                let of_part = wanted.get(&id).copied().unwrap_or(usize::MAX);
-                found.push((helps, Reverse((of_key, of_part, id)), after));
+                let key_priority = self.problem.facts().priority(op, state.model.keys());
+                let slice_deadline = wanted.get(&id).copied().unwrap_or(usize::MAX);
+                found.push((helps, Reverse((key_priority, slice_deadline, id)), after));
             }
         }
         found.sort_by_key(|(helps, need, _)| (*helps, *need));
-        for place in 1..found.len() {
-            if self.is_lucky(SWAPPED) {
-                found.swap(place - 1, place);
+        for index in 1..found.len() {
+            if self.should_deviate(SWAP_PERCENT) {
+                found.swap(index - 1, index);
             }
         }
-        let bare = found.into_iter();
-        bare.map(|(_, Reverse((.., id)), after)| (id, true, after))
+        let ranked = found.into_iter();
+        ranked
+            .map(|(_, Reverse((.., id)), after)| (id, true, after))
             .collect()
     }
 
     /// Finds an order for each slice from this state. Returns the optional calls that those orders use, each with the
     /// event by which it is needed.
-    fn wanted(&mut self, state: &State) -> BTreeMap<usize, usize> {
+    fn needed_by_slices(&mut self, state: &SearchState) -> BTreeMap<usize, usize> {
         let mut wanted = BTreeMap::new();
-        let until = self.deadline().saturating_add(AHEAD);
-        for part in self.parts {
-            let found = self.search_rest(part, state, until);
-            let Found::Order(order) = found else { continue };
+        let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
+        for part in self.slices {
+            let found = self.look_ahead(part, state, until);
+            let OrderResult::Order(order) = found else {
+                continue;
+            };
             let mut deadline = usize::MAX;
             for id in order.into_iter().rev() {
-                if self.required.holds(id) {
+                if self.required.was_created_with(id) {
                     deadline = self.problem.ended(id);
                 } else {
                     let by = wanted.entry(id).or_insert(deadline);
@@ -103,7 +112,7 @@ impl Search<'_, '_, '_, '_> {
     }
 
     /// Returns true with the given percentage in a randomised search, and always false otherwise.
-    fn is_lucky(&mut self, percent: u64) -> bool {
-        self.luck.as_mut().is_some_and(|luck| luck.chance(percent))
+    fn should_deviate(&mut self, percent: u64) -> bool {
+        self.rng.as_mut().is_some_and(|luck| luck.chance(percent))
     }
 }

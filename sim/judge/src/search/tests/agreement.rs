@@ -1,52 +1,52 @@
 //! Tests that the search agrees with brute force.
 
-use super::super::problem::Ground;
-use super::super::solve::{Proof, Solved, solve, solve_by_parts};
+use super::super::problem::OrderConstraints;
+use super::super::solve::{NoOrderProof, SolveResult, solve, solve_with_slices};
 use super::super::{Budget, calls};
-use super::{brute, small};
-use crate::random::{Random, thorough};
+use super::{brute_force, small_histories};
+use crate::random::{Rng, thorough};
 use crate::record::History;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::cell::Cell;
 
 /// A budget that is more than enough for a dozen calls.
-pub(super) const AMPLE: Budget = Budget {
+pub(super) const AMPLE_BUDGET: Budget = Budget {
     steps: 1_000_000,
     states: 100_000,
 };
 
 /// Returns the small history for a seed, with one random mutation if `mutated` is set.
 fn history(seed: u64, mutated: bool) -> History {
-    let right = small::make(seed);
+    let original = small_histories::generate(seed);
     if !mutated {
-        return right;
+        return original;
     }
-    let copy = right.clone();
-    small::mutate(right, &mut Random(!seed)).unwrap_or(copy)
+    let copy = original.clone();
+    small_histories::mutate(original, &mut Rng(!seed)).unwrap_or(copy)
 }
 
 /// Returns whether the history has a valid order, or an error if the search and brute force disagree.
-fn agreed(history: &History, by_parts: bool) -> Result<bool, String> {
+fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool, String> {
     let calls = calls::read(history).expect("the generator knows its refusals");
-    let solved = if by_parts {
-        match Ground::new(&calls, |_| true) {
-            Ok(ground) => solve_by_parts(&calls, ground, AMPLE),
-            Err(contradiction) => Solved::Nothing(Proof::Contradiction(contradiction)),
+    let solved = if use_slices {
+        match OrderConstraints::new(&calls, |_| true) {
+            Ok(constraints) => solve_with_slices(&calls, constraints, AMPLE_BUDGET),
+            Err(contradiction) => SolveResult::NoOrder(NoOrderProof::Contradiction(contradiction)),
         }
     } else {
-        solve(&calls, |_| true, AMPLE)
+        solve(&calls, |_| true, AMPLE_BUDGET)
     };
-    let expected = brute::has_order(history);
+    let expected = brute_force::has_order(history);
     match solved {
-        Solved::Order(_) if expected => Ok(true),
-        Solved::Nothing(_) if !expected => Ok(false),
+        SolveResult::Order(_) if expected => Ok(true),
+        SolveResult::NoOrder(_) if !expected => Ok(false),
         other => Err(format!("an order exists: {expected}, but {other:?}")),
     }
 }
 
 #[test]
-fn random_small_histories_are_settled_as_by_trying_every_order() {
+fn search_agrees_with_brute_force_on_small_random_histories() {
     let cases: u32 = thorough(30_000, 100_000);
     let (possible, impossible) = (Cell::new(0), Cell::new(0));
     let mut runner = TestRunner::new_with_rng(
@@ -58,12 +58,12 @@ fn random_small_histories_are_settled_as_by_trying_every_order() {
         TestRng::deterministic_rng(RngAlgorithm::ChaCha),
     );
     // Mutate three in four histories, because many mutations leave a history valid.
-    let drawn = (any::<u64>(), 0..4_u8);
-    let outcome = runner.run(&drawn, |(seed, kind)| {
+    let strategy = (any::<u64>(), 0..4_u8);
+    let outcome = runner.run(&strategy, |(seed, kind)| {
         let mutated = kind > 0;
         // Slices are expensive and small histories rarely reach them, so force their use for some seeds.
-        let settled = agreed(&history(seed, mutated), seed % 4 == 0);
-        let has_order = settled.map_err(TestCaseError::fail)?;
+        let compared = compare_with_brute_force(&history(seed, mutated), seed % 4 == 0);
+        let has_order = compared.map_err(TestCaseError::fail)?;
         prop_assert!(has_order || mutated, "a right history has an order");
         let counter = if has_order { &possible } else { &impossible };
         counter.set(counter.get() + 1);

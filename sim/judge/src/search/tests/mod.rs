@@ -1,7 +1,7 @@
 //! Tests of the search: agreement with brute force, soundness of the pruning, and the explanations of violations.
 
 mod agreement;
-mod brute;
-mod shortcuts;
-mod shrinking;
-mod small;
+mod brute_force;
+mod minimisation;
+mod pruning;
+mod small_histories;

@@ -1,18 +1,18 @@
 //! The `bugs` command: prints the kill table, which shows how each planted bug was detected. It searches for each bug
 //! with the scenarios written for it, or with generated plans.
 
-mod by_chance;
-mod by_script;
+mod random_search;
 mod row;
+mod scenario_search;
 
 use super::run::scenarios;
-use super::{Exit, Failure};
-use crate::cli::args::Hunt;
-use crate::cli::checked_args::{CheckedArgs, planted};
-use crate::cli::options::Format;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::BugsArgs;
+use crate::cli::checked_args::{CheckedArgs, bugs_by_slug};
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
-use row::text;
+use row::format_row;
 use std::io::Write;
 
 /// Searches for the named planted bugs, or for all of them.
@@ -20,50 +20,47 @@ use std::io::Write;
 /// # Errors
 /// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
-    hunt: &Hunt,
+    bugs_args: &BugsArgs,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
+) -> Result<ExitStatus, CommandError> {
     let mut bugs: Vec<Bug> = args.bugs.clone();
-    for slug in &hunt.slugs {
-        bugs.extend(planted(slug).map_err(Failure::Usage)?);
+    for slug in &bugs_args.slugs {
+        bugs.extend(bugs_by_slug(slug).map_err(CommandError::Usage)?);
     }
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
     let scenarios = scenarios(&[])?;
-    let mut exit = Exit::Expected;
-    let (hunted, mut seeds_to_find) = (bugs.len(), Vec::new());
+    let mut exit = ExitStatus::Expected;
+    let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     for bug in bugs {
-        let line = if hunt.random {
-            by_chance::hunt(bug, hunt, args)
+        let line = if bugs_args.random {
+            random_search::search(bug, bugs_args, args)
         } else {
-            by_script::hunt(bug, &scenarios, &hunt.seeds, args)
+            scenario_search::search(bug, &scenarios, &bugs_args.seeds, args)
         };
         seeds_to_find.extend(line.seeds_to_find);
         if !line.found {
-            exit = Exit::Violation;
+            exit = ExitStatus::Violation;
         }
         match args.format {
-            Format::Json => json_line(out, &line)?,
-            Format::Text => writeln!(out, "{}", text(&line, args))?,
+            OutputFormat::Json => json_line(out, &line)?,
+            OutputFormat::Text => writeln!(out, "{}", format_row(&line, args))?,
         }
         // Flush each row, because the next search takes a while.
         out.flush()?;
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         let found = seeds_to_find.len();
         writeln!(
             out,
-            "{found} of {hunted} planted bugs found by a property that must notice them"
+            "{found} of {total} planted bugs found by a property that must notice them"
         )?;
-        if hunt.random && found > 0 {
+        if bugs_args.random && found > 0 {
             seeds_to_find.sort_unstable();
-            let (median, most) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
-            writeln!(
-                out,
-                "seeds until one is found: median {median}, most {most}"
-            )?;
+            let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
+            writeln!(out, "seeds until one is found: median {median}, most {max}")?;
         }
     }
     Ok(exit)

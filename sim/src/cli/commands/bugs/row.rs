@@ -54,13 +54,13 @@ impl BugLine {
 }
 
 /// Whether `run` violated a property that is expected to detect `bug`. A violation of another property does not count.
-pub(super) fn is_right(bug: Bug, run: &Run) -> bool {
+pub(super) fn is_detected_by_expected_property(bug: Bug, run: &Run) -> bool {
     let property = run.verdict.property.as_deref();
     run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
 }
 
 /// Formats the row for text output.
-pub(super) fn text(line: &BugLine, args: &CheckedArgs) -> String {
+pub(super) fn format_row(line: &BugLine, args: &CheckedArgs) -> String {
     let (Some(scenario), Some(seed), Some(seconds)) =
         (&line.scenario, line.seed, line.seconds_to_find)
     else {

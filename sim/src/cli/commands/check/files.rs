@@ -1,32 +1,32 @@
 //! Finds the history files for the path arguments of `check`.
 
-use crate::cli::commands::Failure;
-use crate::cli::file_error::at;
+use crate::cli::commands::CommandError;
+use crate::cli::file_error::with_path;
 use std::path::{Path, PathBuf};
 
 /// File extensions of histories.
-const ENDS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
+const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
 /// File name suffix of fuzz results files, which are stored next to histories but are not histories.
-const RESULTS: &str = ".runs.jsonl";
+const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// Returns the files in `paths`, with each directory replaced by the histories below it, sorted by name.
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read or contains no history.
-pub(super) fn histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+pub(super) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
             continue;
         }
-        let mut found = below(path)?;
+        let mut found = find_recursively(path)?;
         if found.is_empty() {
-            return Err(Failure::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "{}: no history in this directory, whose name would end with .{}",
                 path.display(),
-                ENDS.join(", .")
+                EXTENSIONS.join(", .")
             )));
         }
         found.sort();
@@ -35,14 +35,14 @@ pub(super) fn histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-fn below(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
     let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder).map_err(at(&folder))? {
-            let entry = entry.map_err(at(&folder))?;
+        for entry in std::fs::read_dir(&folder).map_err(with_path(&folder))? {
+            let entry = entry.map_err(with_path(&folder))?;
             let path = entry.path();
             // Symlinks to directories are not followed, because they may form a cycle.
-            if entry.file_type().map_err(at(&path))?.is_dir() {
+            if entry.file_type().map_err(with_path(&path))?.is_dir() {
                 folders.push(path);
             } else if is_history(&path) && path.is_file() {
                 found.push(path);
@@ -53,7 +53,7 @@ fn below(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn is_history(path: &Path) -> bool {
-    let end = path.extension().and_then(|end| end.to_str());
-    let is_result = path.to_string_lossy().ends_with(RESULTS);
-    !is_result && end.is_some_and(|end| ENDS.contains(&end))
+    let extension = path.extension().and_then(|extension| extension.to_str());
+    let is_result = path.to_string_lossy().ends_with(RESULTS_SUFFIX);
+    !is_result && extension.is_some_and(|extension| EXTENSIONS.contains(&extension))
 }

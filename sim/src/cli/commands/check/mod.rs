@@ -1,13 +1,13 @@
 //! The `check` command: checks stored histories, recorded by this simulator or by Jepsen.
 
 mod files;
-mod foreign;
-mod own;
+mod jepsen;
+mod native;
 
-use super::{Exit, Failure};
+use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
-use files::histories;
+use crate::cli::options::OutputFormat;
+use files::find_histories;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::input_file;
 use gatehouse_judge::jepsen::Object;
@@ -17,7 +17,7 @@ use std::io::{self, BufReader, Read as _, Write};
 use std::path::{Path, PathBuf};
 
 /// Number of leading bytes that are read to detect a history's format.
-const BEGINNING: u64 = 1 << 10;
+const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
 /// Checks the histories in `paths`, which are files and directories. Jepsen histories are checked against the model
 /// `object`, or against the model inferred from their calls.
@@ -30,61 +30,63 @@ pub(crate) fn execute(
     object: Option<Object>,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let files = histories(paths)?;
+) -> Result<ExitStatus, CommandError> {
+    let files = find_histories(paths)?;
     if files == paths && files.len() == 1 {
-        let (exit, _) = judge(&files[0], object, true, args, out)?;
+        let (exit, _) = check_file(&files[0], object, true, args, out)?;
         return Ok(exit);
     }
-    let mut worst = Exit::Expected;
+    let mut worst = ExitStatus::Expected;
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &files {
-        let (exit, said) = match judge(file, object, false, args, out) {
+        let (exit, label) = match check_file(file, object, false, args, out) {
             Ok((exit, kind)) => (exit, kind.word()),
-            Err(Failure::History(error)) => {
+            Err(CommandError::History(error)) => {
                 // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
                 out.flush()?;
                 let _ = writeln!(io::stderr(), "gatehouse-sim: {error}");
-                (Exit::Usage, "unreadable")
+                (ExitStatus::Usage, "unreadable")
             }
             Err(other) => return Err(other),
         };
         worst = worst.worse(exit);
-        *counts.entry(said).or_default() += 1;
+        *counts.entry(label).or_default() += 1;
     }
-    if matches!(args.format, Format::Text) {
+    if matches!(args.format, OutputFormat::Text) {
         let counts: Vec<String> = counts
             .iter()
-            .map(|(said, n)| format!("{n} {said}"))
+            .map(|(label, n)| format!("{n} {label}"))
             .collect();
         writeln!(out, "{} histories: {}", files.len(), counts.join(", "))?;
     }
     Ok(worst)
 }
 
-/// Checks one history and returns its exit status and verdict. If it is the only history (`is_alone`), the output has
+/// Checks one history and returns its exit status and verdict. If it is the only history (`is_only_file`), the output has
 /// more detail and omits the file name.
-fn judge(
+fn check_file(
     file: &Path,
     object: Option<Object>,
-    is_alone: bool,
+    is_only_file: bool,
     args: &CheckedArgs,
     out: &mut impl Write,
-) -> Result<(Exit, VerdictKind), Failure> {
-    let failed = |cause| HistoryError::Io {
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let io_error = |cause| HistoryError::Io {
         file: file.to_owned(),
         cause,
     };
-    let input = input_file::open(file).map_err(failed)?;
+    let input = input_file::open(file).map_err(io_error)?;
     // The input may be a pipe, which can be read only once, so the prefix is chained back in front of the rest.
-    let mut beginning = Vec::new();
-    let mut most = (&input).take(BEGINNING);
-    most.read_to_end(&mut beginning).map_err(failed)?;
-    let is_own = own::begins(&beginning);
-    let input = beginning.as_slice().chain(BufReader::new(input));
+    let mut prefix = Vec::new();
+    let mut limited = (&input).take(FORMAT_PREFIX_BYTES);
+    limited.read_to_end(&mut prefix).map_err(io_error)?;
+    let is_native = native::matches_prefix(&prefix);
+    let input = prefix.as_slice().chain(BufReader::new(input));
     match object {
-        None if is_own => own::judge(file, input, is_alone, args, out),
-        Some(_) if is_own && !beginning.is_empty() => Err(Failure::History(own::no_model(file))),
-        _ => foreign::judge(file, input, object, args, out),
+        None if is_native => native::check(file, input, is_only_file, args, out),
+        Some(_) if is_native && !prefix.is_empty() => {
+            Err(CommandError::History(native::model_not_allowed_error(file)))
+        }
+        _ => jepsen::check(file, input, object, args, out),
     }
 }

@@ -1,9 +1,9 @@
 //! Builds the buckets of an etcd database from the replicated state, except for the bucket of key versions.
 
-use super::version::number;
+use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
-    Image, KvRevision, MemberRecord, MemberRole, Permission, RoleName, UserRecord, whole_roles,
+    Image, KvRevision, MemberRecord, MemberRole, Permission, RoleName, UserRecord, merge_role_rows,
 };
 use crate::storage::record::conf_state;
 use crate::storage::tables::BACKUP_FORMAT;
@@ -13,24 +13,26 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 /// The rows of one bucket, sorted by key.
-pub(super) type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+pub(super) type BucketContents = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Name of Gatehouse's own bucket, which etcd ignores.
-pub(super) const OWN: &str = "gatehouse";
+pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 
 /// Key of the backup format version in Gatehouse's own bucket. It lets a later version identify its backups.
 pub(super) const FORMAT_ROW: &str = "format";
 
 /// Returns all buckets except that of the key versions, by name.
-pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
-    let mut members = Rows::new();
-    let mut removed = Rows::new();
-    let mut alarms = Rows::new();
+pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, BucketContents> {
+    let mut members = BucketContents::new();
+    let mut removed = BucketContents::new();
+    let mut alarms = BucketContents::new();
     for (id, member) in &image.members {
         let name = format!("{id:x}").into_bytes();
         match member.role {
             MemberRole::Removed => removed.insert(name, b"removed".to_vec()),
-            MemberRole::Voter | MemberRole::Learner => members.insert(name, described(*id, member)),
+            MemberRole::Voter | MemberRole::Learner => {
+                members.insert(name, member_json(*id, member))
+            }
         };
         for alarm in &member.alarms {
             let alarm = etcdserverpb::AlarmMember {
@@ -51,7 +53,9 @@ pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
         .users
         .iter()
         .map(|(name, user)| user_row(name.as_str(), user));
-    let roles = whole_roles(image.roles.clone()).into_iter().map(role_row);
+    let roles = merge_role_rows(image.roles.clone())
+        .into_iter()
+        .map(role_row);
     let leases = image.leases.iter().map(|(id, lease)| {
         let lease = leasepb::Lease {
             id: *id,
@@ -62,14 +66,14 @@ pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
     });
     BTreeMap::from([
         ("alarm", alarms),
-        ("auth", named(auth)),
+        ("auth", named_rows(auth)),
         ("authRoles", roles.collect()),
         ("authUsers", users.collect()),
         // The restored cluster determines its own version.
-        ("cluster", Rows::new()),
+        ("cluster", BucketContents::new()),
         (
-            OWN,
-            named([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]),
+            GATEHOUSE_BUCKET,
+            named_rows([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]),
         ),
         ("lease", leases.collect()),
         ("members", members),
@@ -78,13 +82,13 @@ pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, Rows> {
     ])
 }
 
-fn named<const N: usize>(rows: [(&str, Vec<u8>); N]) -> Rows {
+fn named_rows<const N: usize>(rows: [(&str, Vec<u8>); N]) -> BucketContents {
     let rows = rows.into_iter();
     rows.map(|(name, value)| (name.as_bytes().to_vec(), value))
         .collect()
 }
 
-fn meta(image: &Image) -> Rows {
+fn meta(image: &Image) -> BucketContents {
     let meta = &image.meta;
     let members = conf_state(&image.members);
     let members = json!({
@@ -92,7 +96,7 @@ fn meta(image: &Image) -> Rows {
         "learners": members.learners,
         "auto_leave": false,
     });
-    let mut rows = named([
+    let mut rows = named_rows([
         ("confState", members.to_string().into_bytes()),
         (
             "consistent_index",
@@ -102,8 +106,8 @@ fn meta(image: &Image) -> Rows {
     ]);
     if meta.compact_revision > 0 {
         let (main, sub) = (meta.compact_revision, 0);
-        let revision = number(KvRevision { main, sub });
-        rows.extend(named([
+        let revision = encode_revision(KvRevision { main, sub });
+        rows.extend(named_rows([
             ("finishedCompactRev", revision.clone()),
             ("scheduledCompactRev", revision),
         ]));
@@ -133,7 +137,7 @@ fn role_row((name, permissions): (RoleName, Vec<Permission>)) -> (Vec<u8>, Vec<u
     (name, role.encode_to_vec())
 }
 
-fn described(id: u64, member: &MemberRecord) -> Vec<u8> {
+fn member_json(id: u64, member: &MemberRecord) -> Vec<u8> {
     let mut described = json!({
         "id": id,
         "peerURLs": member.peer_urls,

@@ -3,12 +3,12 @@
 use super::super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::super::error::BackupError;
 use super::super::status::BackupStatus;
-use super::survey::{KEY, Survey};
-use super::version::Entry;
+use super::metadata::{EtcdMetadata, KEY_BUCKET};
+use super::version::KeyBucketRow;
 use crate::bolt::{Cursor, Database, Value};
 use crate::storage::record::encode_kv;
-use crate::storage::sealed::seal;
-use crate::storage::snapshot::{Portable as _, Row, RowTable};
+use crate::storage::row_checksum::append_checksum;
+use crate::storage::snapshot::{RawRow, RowTable, SnapshotKey as _};
 use crate::storage::tables::KV;
 use crc32c::crc32c_append;
 use std::io::{Read, Seek};
@@ -20,9 +20,9 @@ const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 pub(in crate::storage::snapshot::backup) struct EtcdFile<F> {
     database: Database<F>,
     /// Whether the file ends with a checksum, which `open` has verified.
-    checked: bool,
+    has_checksum: bool,
     /// Everything except the key versions, read on first use.
-    survey: Option<Survey>,
+    metadata: Option<EtcdMetadata>,
     /// Cursor after the key versions that have been returned so far.
     versions: Option<Cursor>,
 }
@@ -36,39 +36,39 @@ impl<F: Read + Seek> EtcdFile<F> {
         mut file: F,
         length: u64,
     ) -> Result<EtcdFile<F>, BackupError> {
-        let beyond = length % BLOCK_BYTES;
-        let checked = beyond == CHECKSUM_BYTES;
-        let content = length - beyond;
+        let remainder = length % BLOCK_BYTES;
+        let has_checksum = remainder == CHECKSUM_BYTES;
+        let content = length - remainder;
         // Check the file type first, because a checksum error would be misleading for a file of another program.
         Database::open(&mut file, content)?;
-        if !checked && beyond != 0 {
+        if !has_checksum && remainder != 0 {
             return Err(BackupError::Damaged("its end is missing"));
         }
-        if checked && !matches(&mut file, length)? {
+        if has_checksum && !matches(&mut file, length)? {
             return Err(BackupError::Damaged("it does not match its checksum"));
         }
         Ok(EtcdFile {
             database: Database::open(file, content)?,
-            checked,
-            survey: None,
+            has_checksum,
+            metadata: None,
             versions: None,
         })
     }
 
-    fn survey(&mut self) -> Result<&Survey, BackupError> {
-        let survey = match self.survey.take() {
+    fn metadata(&mut self) -> Result<&EtcdMetadata, BackupError> {
+        let metadata = match self.metadata.take() {
             Some(known) => known,
-            None => Survey::of(&mut self.database)?,
+            None => EtcdMetadata::read(&mut self.database)?,
         };
-        Ok(self.survey.insert(survey))
+        Ok(self.metadata.insert(metadata))
     }
 
     /// See [`super::super::BackupFile::remarks`].
     pub(in crate::storage::snapshot::backup) fn remarks(
         &mut self,
     ) -> Result<Vec<String>, BackupError> {
-        let mut remarks = self.survey()?.remarks.clone();
-        if !self.checked {
+        let mut remarks = self.metadata()?.remarks.clone();
+        if !self.has_checksum {
             let what = "there is no checksum at its end, so that damage to values goes unnoticed";
             remarks.push(what.to_owned());
         }
@@ -81,29 +81,29 @@ impl<F: Read + Seek> EtcdFile<F> {
     /// Fails in the same cases as [`EtcdFile::open`].
     pub(in crate::storage::snapshot::backup) fn rows(
         &mut self,
-    ) -> Result<Option<Vec<Row>>, BackupError> {
+    ) -> Result<Option<Vec<RawRow>>, BackupError> {
         let Some(versions) = &mut self.versions else {
-            let survey = self.survey()?;
-            let (rows, bucket) = (survey.rows.clone(), survey.versions.clone());
+            let metadata = self.metadata()?;
+            let (rows, bucket) = (metadata.rows.clone(), metadata.versions.clone());
             self.versions = Some(Cursor::new(bucket));
             return Ok(Some(rows));
         };
-        let survey = self.survey.as_ref().expect("it came before the versions");
+        let metadata = self.metadata.as_ref().expect("it came before the versions");
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < ROWS_BYTES_SOFT_MAX {
             let Some(stored) = versions.next(&mut self.database)? else {
                 break;
             };
-            let Entry::Version(place, version) = Entry::read(stored)? else {
+            let KeyBucketRow::Version(version_key, version) = KeyBucketRow::read(stored)? else {
                 continue;
             };
-            if !survey.history.keeps(place, &version.key) {
+            if !metadata.history.keeps(version_key, &version.key) {
                 continue;
             }
-            let key = (place.at.main, place.at.sub);
-            let value = seal(KV, &key, encode_kv(&version));
+            let key = (version_key.at.main, version_key.at.sub);
+            let value = append_checksum(KV, &key, encode_kv(&version));
             bytes += value.len();
-            rows.push(Row {
+            rows.push(RawRow {
                 table: RowTable::Kv,
                 key: <(i64, i64)>::pack(&key),
                 value: value.into(),
@@ -130,7 +130,7 @@ impl<F: Read + Seek> EtcdFile<F> {
                 if let Value::Bytes(value) = &row.value {
                     hash = crc32c_append(hash, value);
                 }
-                if name == KEY {
+                if name == KEY_BUCKET {
                     let main = row.key.first_chunk();
                     let main = main.ok_or(BackupError::Damaged("a revision cannot be read"))?;
                     revision = i64::from_be_bytes(*main);

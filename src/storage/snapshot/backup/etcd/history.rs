@@ -2,17 +2,17 @@
 //! versions yet.
 
 use super::super::error::BackupError;
-use super::version::{Entry, Place};
+use super::version::{EtcdVersionKey, KeyBucketRow};
 use crate::bolt::{Bucket, Cursor, Database, Value};
 use crate::state::KvRevision;
-use crate::storage::load::Revisions;
+use crate::storage::load::RevisionSequence;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The revision range of an etcd snapshot, and the data needed to skip its compacted key versions.
-pub(super) struct History {
+pub(super) struct KeyHistory {
     /// Latest revision.
     pub(super) newest: i64,
     /// The compacted revision, which is the oldest readable one, or -1 if nothing was compacted.
@@ -23,7 +23,7 @@ pub(super) struct History {
     last: BTreeMap<Bytes, KvRevision>,
 }
 
-impl History {
+impl KeyHistory {
     /// Scans the bucket `versions`, treating the history before the revision `compacted` as compacted.
     ///
     /// # Errors
@@ -32,8 +32,8 @@ impl History {
         database: &mut Database<F>,
         versions: Bucket,
         mut compacted: i64,
-    ) -> Result<History, BackupError> {
-        let mut revisions = Revisions::after(compacted);
+    ) -> Result<KeyHistory, BackupError> {
+        let mut revisions = RevisionSequence::after(compacted);
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
         let mut cursor = Cursor::new(versions);
@@ -42,28 +42,28 @@ impl History {
                 digest.update(&row.key);
                 digest.update(value);
             }
-            match Entry::read(row)? {
-                Entry::Version(Place { at, .. }, version) => {
+            match KeyBucketRow::read(row)? {
+                KeyBucketRow::Version(EtcdVersionKey { at, .. }, version) => {
                     let key = Bytes::copy_from_slice(&version.key);
                     if at.main <= compacted {
                         last.insert(key, at);
                     } else {
                         newer.insert(key, at);
-                        let follows = revisions.follow(at);
+                        let follows = revisions.advance(at);
                         follows.map_err(|_| BackupError::Damaged("a revision is missing"))?;
                     }
                 }
                 // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
                 // mistaken for damage.
-                Entry::Raised(revision) if revision > compacted => {
+                KeyBucketRow::RevisionBump(revision) if revision > compacted => {
                     compacted = revision;
-                    revisions = Revisions::after(revision);
+                    revisions = RevisionSequence::after(revision);
                     last.append(&mut newer);
                 }
-                Entry::Raised(_) => {}
+                KeyBucketRow::RevisionBump(_) => {}
             }
         }
-        Ok(History {
+        Ok(KeyHistory {
             newest: revisions.newest(),
             compacted,
             digest: digest.digest(),
@@ -71,10 +71,10 @@ impl History {
         })
     }
 
-    /// Returns whether the version of `key` at `place` is restored. All changes of the compacted revision are kept,
+    /// Returns whether the version of `key` at `version_key` is restored. All changes of the compacted revision are kept,
     /// because a watch from that revision needs them.
-    pub(super) fn keeps(&self, place: Place, key: &Bytes) -> bool {
-        let is_last = || self.last.get(key) == Some(&place.at);
-        place.at.main >= self.compacted || (!place.tombstone && is_last())
+    pub(super) fn keeps(&self, version_key: EtcdVersionKey, key: &Bytes) -> bool {
+        let is_last = || self.last.get(key) == Some(&version_key.at);
+        version_key.at.main >= self.compacted || (!version_key.tombstone && is_last())
     }
 }

@@ -5,9 +5,9 @@
 mod contents;
 mod file;
 mod history;
+mod metadata;
 mod rows;
 mod stream;
-mod survey;
 mod version;
 
 pub(super) use file::EtcdFile;

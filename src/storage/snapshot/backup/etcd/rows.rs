@@ -12,13 +12,13 @@ pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
 /// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
-pub(super) struct Rows(pub(super) BTreeMap<Bytes, Bytes>);
+pub(super) struct LoadedBucket(pub(super) BTreeMap<Bytes, Bytes>);
 
-impl Rows {
+impl LoadedBucket {
     pub(super) fn read<F: Read + Seek>(
         database: &mut Database<F>,
         bucket: Bucket,
-    ) -> Result<Rows, BackupError> {
+    ) -> Result<LoadedBucket, BackupError> {
         let mut rows = BTreeMap::new();
         let mut cursor = Cursor::new(bucket);
         while let Some(row) = cursor.next(database)? {
@@ -30,7 +30,7 @@ impl Rows {
             let [key, value] = [row.key, value].map(|bytes| Bytes::copy_from_slice(&bytes));
             rows.insert(key, value);
         }
-        Ok(Rows(rows))
+        Ok(LoadedBucket(rows))
     }
 
     /// Returns the value stored under `name`.
@@ -46,12 +46,12 @@ impl Rows {
         let number = value.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
         match number.filter(|number| (0..=NUMBER_MAX).contains(number)) {
             None => Err(BackupError::Damaged("a number is not possible")),
-            possible => Ok(possible),
+            valid => Ok(valid),
         }
     }
 
     /// Returns the number stored under `name` for a counter that starts at 1. A missing row or 0 yields 1.
-    pub(super) fn count(&self, name: &str) -> Result<u64, BackupError> {
+    pub(super) fn positive_number(&self, name: &str) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))
     }

@@ -2,15 +2,15 @@
 //! a time, without a temporary file.
 
 use super::super::checksum::CHECKSUM_BYTES;
-use super::contents::{Rows, buckets};
-use super::survey::KEY;
-use super::version::row;
-use crate::bolt::{Pages, Tree};
+use super::contents::{BucketContents, buckets};
+use super::metadata::KEY_BUCKET;
+use super::version::encode_row;
+use crate::bolt::{PageWriter, TreeBuilder};
 use crate::state::KvRevision;
 use crate::storage::StorageError;
 use crate::storage::record::decode_kv;
-use crate::storage::sealed::unseal;
-use crate::storage::snapshot::{Place, Portable as _, RowTable, Snapshot};
+use crate::storage::row_checksum::verify_checksum;
+use crate::storage::snapshot::{RowTable, Snapshot, SnapshotCursor, SnapshotKey as _};
 use crate::storage::tables::KV;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
@@ -26,20 +26,20 @@ const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20
 
 /// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
 pub struct Backup {
-    source: Source,
+    source: BackupSource,
     /// The two meta pages, until they have been returned.
-    begin: Option<Vec<u8>>,
-    pages: Writer,
+    meta_pages: Option<Vec<u8>>,
+    writer: BackupWriter,
     /// Running SHA-256 of all bytes returned so far.
     digest: Sha256,
     left: u64,
 }
 
 /// The data from which a backup is generated.
-struct Source {
+struct BackupSource {
     snapshot: Snapshot,
     /// All buckets except that of the key versions, which is streamed from `snapshot`.
-    others: BTreeMap<&'static str, Rows>,
+    other_buckets: BTreeMap<&'static str, BucketContents>,
 }
 
 impl Backup {
@@ -50,11 +50,14 @@ impl Backup {
     /// Returns an error if the store cannot be read. The member then stops.
     pub(crate) fn new(snapshot: Snapshot) -> io::Result<Backup> {
         let image = snapshot.without_versions();
-        let others = buckets(image.map_err(|failure| reported(&snapshot, failure))?);
-        let source = Source { snapshot, others };
-        let mut counted = Writer {
-            counts: true,
-            ..Writer::default()
+        let others = buckets(image.map_err(|failure| report_failure(&snapshot, failure))?);
+        let source = BackupSource {
+            snapshot,
+            other_buckets: others,
+        };
+        let mut counted = BackupWriter {
+            count_only: true,
+            ..BackupWriter::default()
         };
         let root = loop {
             if let Some(root) = counted.next(&source)? {
@@ -65,8 +68,8 @@ impl Backup {
         let count = counted.pages.count();
         Ok(Backup {
             source,
-            begin: Some(Pages::first_two(PAGE_BYTES, root, count)),
-            pages: Writer::default(),
+            meta_pages: Some(PageWriter::first_two(PAGE_BYTES, root, count)),
+            writer: BackupWriter::default(),
             digest: Sha256::new(),
             left: count * PAGE_BYTES + CHECKSUM_BYTES,
         })
@@ -93,10 +96,10 @@ impl Backup {
     }
 
     fn next_pages(&mut self) -> io::Result<Vec<u8>> {
-        let mut bytes = self.begin.take().unwrap_or_default();
+        let mut bytes = self.meta_pages.take().unwrap_or_default();
         while bytes.is_empty() {
-            self.pages.next(&self.source)?;
-            bytes = self.pages.pages.take();
+            self.writer.next(&self.source)?;
+            bytes = self.writer.pages.take();
         }
         Ok(bytes)
     }
@@ -104,47 +107,49 @@ impl Backup {
 
 /// Generates the pages of a backup, a few per call. It is deterministic, so the counting pass and the real pass produce
 /// the same layout.
-struct Writer {
-    pages: Pages,
-    versions: Tree,
-    place: Place,
+struct BackupWriter {
+    pages: PageWriter,
+    versions: TreeBuilder,
+    cursor: SnapshotCursor,
     /// Whether this is the counting pass, which needs only the sizes of the values.
-    counts: bool,
+    count_only: bool,
 }
 
-impl Default for Writer {
+impl Default for BackupWriter {
     fn default() -> Self {
-        Writer {
-            pages: Pages::new(PAGE_BYTES),
-            versions: Tree::default(),
-            place: Place::VERSIONS,
-            counts: false,
+        BackupWriter {
+            pages: PageWriter::new(PAGE_BYTES),
+            versions: TreeBuilder::default(),
+            cursor: SnapshotCursor::KV_START,
+            count_only: false,
         }
     }
 }
 
-impl Writer {
+impl BackupWriter {
     /// Writes the next batch of rows. Once all pages are written, returns the root page of the tree of buckets.
-    fn next(&mut self, source: &Source) -> io::Result<Option<u64>> {
-        let read = match self.counts {
-            true => source.snapshot.lengths(&self.place, ROWS_BYTES_SOFT_MAX),
-            false => source.snapshot.rows(&self.place, ROWS_BYTES_SOFT_MAX),
+    fn next(&mut self, source: &BackupSource) -> io::Result<Option<u64>> {
+        let read = match self.count_only {
+            true => source
+                .snapshot
+                .rows_with_zeroed_blobs(&self.cursor, ROWS_BYTES_SOFT_MAX),
+            false => source.snapshot.rows(&self.cursor, ROWS_BYTES_SOFT_MAX),
         };
-        let (rows, next) = read.map_err(|failure| reported(&source.snapshot, failure))?;
+        let (rows, next) = read.map_err(|failure| report_failure(&source.snapshot, failure))?;
         for stored in rows.iter().take_while(|row| row.table == RowTable::Kv) {
-            let (key, value) = version(&stored.key, &stored.value)
-                .map_err(|failure| reported(&source.snapshot, failure))?;
+            let (key, value) = to_etcd_row(&stored.key, &stored.value)
+                .map_err(|failure| report_failure(&source.snapshot, failure))?;
             self.versions.row(&key, &value, &mut self.pages);
         }
-        if let Some(next) = next.filter(Place::is_among_versions) {
-            self.place = next;
+        if let Some(next) = next.filter(SnapshotCursor::is_in_kv_table) {
+            self.cursor = next;
             return Ok(None);
         }
-        let mut names = Tree::default();
+        let mut names = TreeBuilder::default();
         let versions = std::mem::take(&mut self.versions).finish(&mut self.pages);
-        let mut roots = BTreeMap::from([(KEY, versions)]);
-        for (name, rows) in &source.others {
-            let mut tree = Tree::default();
+        let mut roots = BTreeMap::from([(KEY_BUCKET, versions)]);
+        for (name, rows) in &source.other_buckets {
+            let mut tree = TreeBuilder::default();
             for (key, value) in rows {
                 tree.row(key, value, &mut self.pages);
             }
@@ -157,15 +162,15 @@ impl Writer {
     }
 }
 
-fn version(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
+fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
     let key = <(i64, i64)>::unpack(key).expect("packed by the snapshot");
     let (main, sub) = key;
-    let version = decode_kv(unseal(KV, &key, stored)?)?;
-    Ok(row(KvRevision { main, sub }, version))
+    let version = decode_kv(verify_checksum(KV, &key, stored)?)?;
+    Ok(encode_row(KvRevision { main, sub }, version))
 }
 
 /// Reports `failure` so that the member stops before it serves corrupt data, and converts it to an I/O error.
-fn reported(snapshot: &Snapshot, failure: StorageError) -> io::Error {
+fn report_failure(snapshot: &Snapshot, failure: StorageError) -> io::Error {
     let error = io::Error::other(failure.to_string());
     snapshot.health.report(failure);
     error

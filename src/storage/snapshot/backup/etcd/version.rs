@@ -10,41 +10,42 @@ use bytes::Bytes;
 use prost::Message as _;
 
 /// A decoded row of etcd's `key` bucket.
-pub(super) enum Entry {
+pub(super) enum KeyBucketRow {
     /// A version of a key.
-    Version(Place, KvRecord),
+    Version(EtcdVersionKey, KvRecord),
     /// A marker that the revisions up to this one were skipped by `etcdutl snapshot restore --bump-revision`.
-    Raised(i64),
+    RevisionBump(i64),
 }
 
-impl Entry {
+impl KeyBucketRow {
     /// Decodes a row of the `key` bucket.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
-    pub(super) fn read(row: Row) -> Result<Entry, BackupError> {
-        const ODD: BackupError = BackupError::Damaged("a version of a key cannot be read");
-        let place = Place::parse(&row.key).ok_or(ODD)?;
+    pub(super) fn read(row: Row) -> Result<KeyBucketRow, BackupError> {
+        const INVALID_VERSION: BackupError =
+            BackupError::Damaged("a version of a key cannot be read");
+        let version_key = EtcdVersionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
         let Value::Bytes(value) = row.value else {
-            return Err(ODD);
+            return Err(INVALID_VERSION);
         };
-        if value.is_empty() && !place.tombstone {
-            return Ok(Entry::Raised(place.at.main));
+        if value.is_empty() && !version_key.tombstone {
+            return Ok(KeyBucketRow::RevisionBump(version_key.at.main));
         }
-        let version = place.version(value).ok_or(ODD)?;
-        Ok(Entry::Version(place, version))
+        let version = version_key.decode_version(value).ok_or(INVALID_VERSION)?;
+        Ok(KeyBucketRow::Version(version_key, version))
     }
 }
 
 /// Encodes a key version as the key and value of a row in the `key` bucket.
-pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
-    let mut place = number(at);
+pub(super) fn encode_row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
+    let mut version_key = encode_revision(at);
     let mut row = mvccpb::KeyValue {
         key: version.key,
         ..mvccpb::KeyValue::default()
     };
     if version.tombstone {
-        place.push(b't');
+        version_key.push(b't');
     } else {
         row = mvccpb::KeyValue {
             create_revision: version.create_revision,
@@ -55,38 +56,38 @@ pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
             ..row
         };
     }
-    (place, row.encode_to_vec())
+    (version_key, row.encode_to_vec())
 }
 
 /// Encodes a revision in etcd's format.
-pub(super) fn number(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
+pub(super) fn encode_revision(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
 /// The decoded key of a row in etcd's `key` bucket: a revision and a tombstone flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct EtcdVersionKey {
     pub(super) at: KvRevision,
     /// Whether the row records the deletion of the key.
     pub(super) tombstone: bool,
 }
 
-impl Place {
+impl EtcdVersionKey {
     /// Parses a row key. Returns `None` for a key that etcd would never write.
-    fn parse(key: &[u8]) -> Option<Place> {
+    fn parse(key: &[u8]) -> Option<EtcdVersionKey> {
         let (main, rest) = key.split_first_chunk()?;
-        let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+        let (sub, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
         let (main, sub) = (i64::from_be_bytes(*main), i64::from_be_bytes(*sub));
-        let possible =
-            (1..=NUMBER_MAX).contains(&main) && sub >= 0 && [&b""[..], b"t"].contains(&mark);
-        possible.then_some(Place {
+        let is_valid =
+            (1..=NUMBER_MAX).contains(&main) && sub >= 0 && [&b""[..], b"t"].contains(&suffix);
+        is_valid.then_some(EtcdVersionKey {
             at: KvRevision { main, sub },
-            tombstone: !mark.is_empty(),
+            tombstone: !suffix.is_empty(),
         })
     }
 
     /// Decodes the value stored under this key. Returns `None` if it is invalid or inconsistent with the revision.
-    fn version(self, row: Bytes) -> Option<KvRecord> {
+    fn decode_version(self, row: Bytes) -> Option<KvRecord> {
         let row = mvccpb::KeyValue::decode(row).ok()?;
         if self.tombstone {
             return Some(KvRecord {
@@ -96,8 +97,8 @@ impl Place {
             });
         }
         let main = self.at.main;
-        let possible = row.mod_revision == main && row.version > 0;
-        (possible && (1..=main).contains(&row.create_revision)).then_some(KvRecord {
+        let is_valid = row.mod_revision == main && row.version > 0;
+        (is_valid && (1..=main).contains(&row.create_revision)).then_some(KvRecord {
             key: row.key,
             value: row.value,
             create_revision: row.create_revision,
@@ -113,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_read_as_it_was_written() {
+    fn key_version_round_trips_through_etcd_format() {
         let at = KvRevision { main: 7, sub: 1 };
         let key = Bytes::from_static(b"k");
         let put = KvRecord {
@@ -130,30 +131,30 @@ mod tests {
             ..KvRecord::default()
         };
         for version in [put, deletion] {
-            let (key, value) = row(at, version.clone());
-            let place = Place::parse(&key).unwrap();
-            assert_eq!(place.at, at);
-            assert_eq!(place.version(value.into()), Some(version));
+            let (key, value) = encode_row(at, version.clone());
+            let version_key = EtcdVersionKey::parse(&key).unwrap();
+            assert_eq!(version_key.at, at);
+            assert_eq!(version_key.decode_version(value.into()), Some(version));
         }
     }
 
     #[test]
-    fn only_what_etcd_writes_is_a_place() {
+    fn malformed_revision_keys_are_rejected() {
         let key = b"\0\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01";
         let at = KvRevision { main: 7, sub: 1 };
         let tombstone = [&key[..], b"t"].concat();
         assert_eq!(
-            [&key[..], &tombstone].map(Place::parse),
-            [false, true].map(|tombstone| Some(Place { at, tombstone }))
+            [&key[..], &tombstone].map(EtcdVersionKey::parse),
+            [false, true].map(|tombstone| Some(EtcdVersionKey { at, tombstone }))
         );
-        let odd = [&key[..], b"x"].concat();
+        let bad_suffix = [&key[..], b"x"].concat();
         for other in [
             &key[..16],
-            &odd,
+            &bad_suffix,
             b"",
             b"\xff\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01",
         ] {
-            assert_eq!(Place::parse(other), None, "{other:?}");
+            assert_eq!(EtcdVersionKey::parse(other), None, "{other:?}");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Generated clients. Each has at most one open call, which advances through stages until it returns or is abandoned.
 
-use super::Run;
+use super::HistoryGenerator;
 use crate::checker::tests::script::*;
 use crate::record::Op;
 
 /// Progress of a generated call inside the cluster.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Stage {
+pub(super) enum CallStage {
     Idle,
     /// The call was sent and has not been processed yet.
     Sent(u64),
@@ -24,7 +24,7 @@ pub(super) enum Stage {
         named: bool,
     },
     /// A login whose password was correct in `epoch`.
-    Compared {
+    PasswordChecked {
         call: u64,
         request: u64,
         epoch: u64,
@@ -39,84 +39,84 @@ pub(super) enum Stage {
 }
 
 /// A generated client and its current call.
-pub(super) struct Client {
+pub(super) struct GeneratedClient {
     pub(super) name: String,
     pub(super) token: Option<u64>,
     pub(super) member: u64,
     pub(super) op: Op,
-    pub(super) stage: Stage,
+    pub(super) stage: CallStage,
 }
 
-impl Run {
+impl HistoryGenerator {
     /// Makes client `number` abandon its current call.
-    pub(super) fn lose(&mut self, number: usize) {
+    pub(super) fn abandon_call(&mut self, number: usize) {
         let stage = self.clients[number].stage;
         let call = match stage {
-            Stage::Idle => return,
-            Stage::Sent(call)
-            | Stage::Resolved { call, .. }
-            | Stage::Committed(call)
-            | Stage::Barrier { call, .. } => call,
-            Stage::Proposed { call, .. } | Stage::Compared { call, .. } => {
-                self.limbo.push(stage);
+            CallStage::Idle => return,
+            CallStage::Sent(call)
+            | CallStage::Resolved { call, .. }
+            | CallStage::Committed(call)
+            | CallStage::Barrier { call, .. } => call,
+            CallStage::Proposed { call, .. } | CallStage::PasswordChecked { call, .. } => {
+                self.abandoned.push(stage);
                 call
             }
         };
-        self.script.lose(call);
-        self.clients[number].stage = Stage::Idle;
+        self.script.time_out(call);
+        self.clients[number].stage = CallStage::Idle;
     }
 
-    pub(super) fn advance(&mut self, number: usize, stage: Stage) -> Stage {
+    pub(super) fn advance(&mut self, number: usize, stage: CallStage) -> CallStage {
         match stage {
-            Stage::Idle => self.send(number),
-            Stage::Sent(call) => self.begin(number, call),
-            Stage::Resolved {
+            CallStage::Idle => self.send(number),
+            CallStage::Sent(call) => self.begin(number, call),
+            CallStage::Resolved {
                 call,
                 revision,
                 named,
             } => {
                 let request = self.script.propose(call);
-                Stage::Proposed {
+                CallStage::Proposed {
                     call,
                     request,
                     revision,
                     named,
                 }
             }
-            Stage::Proposed { call, .. } | Stage::Compared { call, .. } => {
+            CallStage::Proposed { call, .. } | CallStage::PasswordChecked { call, .. } => {
                 let Some(answer) = self.commit(stage) else {
-                    return Stage::Sent(call);
+                    return CallStage::Sent(call);
                 };
                 let index = self.script.index();
                 self.answers.insert(call, (index, answer));
-                Stage::Committed(call)
+                CallStage::Committed(call)
             }
-            Stage::Committed(call) => {
+            CallStage::Committed(call) => {
                 let (index, answer) = self.answers[&call].clone();
-                let Client { member, ref op, .. } = self.clients[number];
+                let GeneratedClient { member, ref op, .. } = self.clients[number];
                 if self.script.applied(member) < index {
                     return stage; // The member has not applied the entry yet.
                 }
                 if answer.is_ok() && matches!(op, Op::Login { .. }) {
                     self.tokens.push(call);
                 }
-                self.script.end(call, answer);
-                Stage::Idle
+                self.script.respond(call, answer);
+                CallStage::Idle
             }
-            Stage::Barrier { call, index } => {
+            CallStage::Barrier { call, index } => {
                 let applied = self.script.applied(self.clients[number].member);
                 let token = self.clients[number].token;
-                if applied < index || !self.knows(token, applied) {
+                if applied < index || !self.has_applied_login(token, applied) {
                     return stage; // The member has not caught up yet.
                 }
                 let answer = self.script.serve(call, applied);
-                self.script.end(call, answer);
-                Stage::Idle
+                self.script.respond(call, answer);
+                CallStage::Idle
             }
         }
     }
 
-    fn send(&mut self, number: usize) -> Stage {
+    fn send(&mut self, number: usize) -> CallStage {
         let member = 1 + self.random.below(MEMBERS);
         let op = self.random.op();
         let is_login = matches!(op, Op::Login { .. });
@@ -129,6 +129,6 @@ impl Run {
         let call = self.script.invoke(&name, member, token, op.clone());
         let client = &mut self.clients[number];
         (client.member, client.token, client.op) = (member, token, op);
-        Stage::Sent(call)
+        CallStage::Sent(call)
     }
 }

@@ -4,9 +4,9 @@ use crate::checker::tests::script::*;
 use crate::record::{Compare, GrantKind, Op, Operand};
 
 /// A small RNG (splitmix64), so that the tests generate the same histories everywhere.
-pub(in crate::checker::tests) struct Random(pub(in crate::checker::tests) u64);
+pub(in crate::checker::tests) struct TestRng(pub(in crate::checker::tests) u64);
 
-impl Random {
+impl TestRng {
     pub(in crate::checker::tests) fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.0;

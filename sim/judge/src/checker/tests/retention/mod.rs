@@ -1,14 +1,14 @@
 //! Tests of automatic compaction: on time, too early, too late, and while it is disabled.
 
-use super::script::{Script, put};
-use super::{breaks, is_undecided, passes};
+use super::script::{HistoryScript, put};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
 /// Returns a cluster with a leader and the given retention.
-fn script(retention: Option<Retention>) -> Script {
-    let mut script = Script::new();
+fn script(retention: Option<Retention>) -> HistoryScript {
+    let mut script = HistoryScript::new();
     script.retention = retention;
     script.push(What::Role {
         member: 1,
@@ -19,14 +19,14 @@ fn script(retention: Option<Retention>) -> Script {
 }
 
 /// Writes revision 2 and, a second later, revision 3. Returns the two call numbers.
-fn write_two(script: &mut Script) -> [u64; 2] {
-    let first = script.done("a", 1, None, put("/k", "1"));
+fn write_two(script: &mut HistoryScript) -> [u64; 2] {
+    let first = script.execute("a", 1, None, put("/k", "1"));
     script.wait_ms(1_000);
-    [first, script.done("a", 1, None, put("/k", "1"))]
+    [first, script.execute("a", 1, None, put("/k", "1"))]
 }
 
 #[test]
-fn what_is_older_than_the_retention_may_go() {
+fn only_revisions_older_than_the_retention_may_be_compacted() {
     // At the compaction, revision 3 is one second old and revision 2 is two seconds old.
     for (ms, oldest, is_early) in [
         (900, 2, false),
@@ -44,38 +44,38 @@ fn what_is_older_than_the_retention_may_go() {
                 "the cluster itself compacted",
                 &format!("{ms} ms are to be kept"),
             ];
-            breaks(&script.history(), "P17", &[], &words);
+            assert_violates(&script.history(), "P17", &[], &words);
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
     }
 }
 
 #[test]
-fn so_many_revisions_are_kept() {
+fn configured_number_of_revisions_must_be_retained() {
     for (count, is_early) in [(1, false), (2, true)] {
         let mut script = script(Some(Retention::Revisions(count)));
         write_two(&mut script);
         script.compact(2, "ok");
         if is_early {
-            breaks(&script.history(), "P17", &[], &["2 more are to be kept"]);
+            assert_violates(&script.history(), "P17", &[], &["2 more are to be kept"]);
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
     }
 }
 
 #[test]
-fn a_cluster_that_was_told_nothing_compacts_nothing() {
+fn automatic_compaction_without_a_retention_violates_p17() {
     let mut script = script(None);
     write_two(&mut script);
     script.wait_ms(10_000);
     script.compact(2, "ok");
-    breaks(&script.history(), "P17", &[], &["was to keep everything"]);
+    assert_violates(&script.history(), "P17", &[], &["was to keep everything"]);
 }
 
 #[test]
-fn what_is_much_older_than_the_retention_must_go() {
+fn revisions_far_beyond_the_retention_must_be_compacted() {
     // The limit is 1 s of retention, 1 s of compaction interval, 300 ms of sampling and 4 s of slack.
     for (retention, ms, due) in [
         (Retention::TimeMs(1_000), 6_300, 2),
@@ -103,26 +103,26 @@ fn what_is_much_older_than_the_retention_must_go() {
             if is_late {
                 let words = [format!("up to revision {due}")];
                 let words = words.each_ref().map(String::as_str);
-                breaks(&script.history(), "P17", &[begun], &words);
+                assert_violates(&script.history(), "P17", &[begun], &words);
             } else {
-                passes(&script.history());
+                assert_passes(&script.history());
             }
         }
     }
 }
 
 #[test]
-fn whoever_compacts_counts() {
+fn manual_compaction_also_satisfies_the_retention() {
     let mut script = script(Some(Retention::TimeMs(1_000)));
     write_two(&mut script);
-    script.done("a", 1, None, Op::Compact { revision: 3 });
+    script.execute("a", 1, None, Op::Compact { revision: 3 });
     script.compact(3, COMPACTED);
     script.wait_ms(100_000);
-    passes(&script.history());
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_compaction_is_decided_where_it_stands() {
+fn automatic_compaction_is_decided_at_its_log_position() {
     let after = |decision: &str| {
         let mut script = script(Some(Retention::TimeMs(1)));
         write_two(&mut script);
@@ -131,14 +131,14 @@ fn a_compaction_is_decided_where_it_stands() {
         script.compact(3, decision);
         script.history()
     };
-    passes(&after("ok"));
-    breaks(
+    assert_passes(&after("ok"));
+    assert_violates(
         &after(COMPACTED),
         "P1",
         &[],
         &["should have been carried out"],
     );
-    is_undecided(&after("corrupt cluster"), "which the model does not know");
+    assert_undecided(&after("corrupt cluster"), "which the model does not know");
 
     // A read at an automatically compacted revision is rejected.
     let mut script = script(Some(Retention::TimeMs(1)));
@@ -156,5 +156,5 @@ fn a_compaction_is_decided_where_it_stands() {
         in_parts: false,
     };
     script.read_at("a", 2, None, old, index);
-    passes(&script.history());
+    assert_passes(&script.history());
 }

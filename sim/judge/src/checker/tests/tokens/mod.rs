@@ -1,7 +1,7 @@
 //! Tests of credentials: the expiry and limits of simple tokens, the claims of JWTs, and client certificates.
 
-mod certified;
+mod certificates;
+mod jwt;
 mod lifetimes;
-mod signed;
 
-use super::{breaks, is_undecided, passes, script};
+use super::{assert_passes, assert_undecided, assert_violates, script};

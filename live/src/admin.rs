@@ -1,0 +1,246 @@
+//! Admin operations before and after plans: inspecting the cluster's auth state and removing the plans' data.
+
+use crate::error::LiveError;
+use crate::members::AdminClient;
+use crate::namespace::{Namespace, ROOT};
+use crate::revisions::RevisionMap;
+use futures_util::stream::{self, StreamExt as _};
+use gatehouse::pb::etcdserverpb as pb;
+use pb::auth_client::AuthClient;
+use pb::kv_client::KvClient;
+use pb::watch_client::WatchClient;
+use pb::watch_request::RequestUnion;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Timeout for the watch that finds the revisions written by other clients.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Auth state of the cluster before the first plan.
+#[derive(Clone, Debug)]
+pub(crate) struct InitialAuthState {
+    /// Whether authentication was enabled.
+    pub(crate) is_auth_enabled: bool,
+    /// Names of all users other than root.
+    pub(crate) other_users: Vec<String>,
+    /// Whether the root user existed.
+    pub(crate) has_root: bool,
+    /// Whether the root role existed.
+    has_root_role: bool,
+}
+
+impl AdminClient {
+    /// Logs in and reads the cluster's current auth state.
+    pub(crate) async fn read_auth_state(&self) -> Result<InitialAuthState, LiveError> {
+        let is_auth_enabled = self.log_in().await?;
+        let (users, roles) = (self.users().await?, self.roles().await?);
+        Ok(InitialAuthState {
+            is_auth_enabled,
+            has_root: users.iter().any(|user| user == ROOT),
+            has_root_role: roles.iter().any(|role| role == ROOT),
+            other_users: users.into_iter().filter(|user| user != ROOT).collect(),
+        })
+    }
+
+    async fn users(&self) -> Result<Vec<String>, LiveError> {
+        let request = pb::AuthUserListRequest {};
+        let response = self.request("listing the users", request, |channel, request| async {
+            AuthClient::new(channel).user_list(request).await
+        });
+        Ok(response.await?.users)
+    }
+
+    async fn roles(&self) -> Result<Vec<String>, LiveError> {
+        let request = pb::AuthRoleListRequest {};
+        let response = self.request("listing the roles", request, |channel, request| async {
+            AuthClient::new(channel).role_list(request).await
+        });
+        Ok(response.await?.roles)
+    }
+
+    /// Waits until every member is up to date, so that the next plan's clients cannot see the previous plan's state.
+    pub(crate) async fn catch_up(&self) -> Result<(), LiveError> {
+        for (member, channel) in (1..).zip(&self.channels) {
+            let what = format!("reading at {}", self.url(member));
+            let channel = std::slice::from_ref(channel);
+            let read = |channel, request| async { KvClient::new(channel).range(request).await };
+            self.request_via(channel, &what, probe_request(), read)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the cluster's current revision.
+    pub(crate) async fn revision(&self) -> Result<i64, LiveError> {
+        let response = self.request(
+            "reading the revision",
+            probe_request(),
+            |channel, request| async { KvClient::new(channel).range(request).await },
+        );
+        Ok(response.await?.header.map_or(0, |header| header.revision))
+    }
+
+    /// Finds the revisions after `base` that changed keys outside the plan's namespace.
+    pub(crate) async fn revisions(
+        &self,
+        base: i64,
+        names: &Namespace,
+    ) -> Result<RevisionMap, LiveError> {
+        let newest = self.revision().await?;
+        let mut foreign = Vec::new();
+        if newest > base {
+            let watched = timeout(
+                WATCH_TIMEOUT,
+                self.collect_foreign_revisions((base + 1, newest), names, &mut foreign),
+            )
+            .await;
+            let timed_out =
+                |_| LiveError::Cluster("a watch did not tell what was written".to_owned());
+            watched.map_err(timed_out)??;
+        }
+        Ok(RevisionMap { base, foreign })
+    }
+
+    async fn collect_foreign_revisions(
+        &self,
+        (first, last): (i64, i64),
+        names: &Namespace,
+        foreign: &mut Vec<i64>,
+    ) -> Result<(), LiveError> {
+        let create = pb::WatchCreateRequest {
+            key: "\0".into(),
+            range_end: "\0".into(),
+            start_revision: first,
+            ..pb::WatchCreateRequest::default()
+        };
+        let message = pb::WatchRequest {
+            request_union: Some(RequestUnion::CreateRequest(create)),
+        };
+        let opened = self.request("watching all keys", message, |channel, request| async {
+            // Keep the request stream open, because closing it would end the watch.
+            let request = request.map(|open| stream::iter([open]).chain(stream::pending()));
+            let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
+            client.watch(request).await
+        });
+        let mut responses = opened.await?;
+        let broken = |reason: &str| LiveError::Cluster(format!("watching all keys: {reason}"));
+        loop {
+            let response = responses.message().await;
+            let response = response
+                .map_err(|status| LiveError::request_failed("watching all keys", &status))?;
+            let response = response.ok_or_else(|| broken("the stream ended"))?;
+            if response.canceled {
+                return Err(broken("what was written is compacted already"));
+            }
+            for event in response.events {
+                let Some(pair) = event.kv else { continue };
+                if !names.has_key(&pair.key) && foreign.last() != Some(&pair.mod_revision) {
+                    foreign.push(pair.mod_revision);
+                }
+                if pair.mod_revision >= last {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Disables authentication, as plans expect at their start, unless the cluster has other users.
+    pub(crate) async fn disable_auth_unless_shared(
+        &self,
+        initial: &InitialAuthState,
+    ) -> Result<(), LiveError> {
+        if initial.is_auth_enabled && initial.other_users.is_empty() {
+            self.disable_auth().await?;
+        }
+        Ok(())
+    }
+
+    async fn disable_auth(&self) -> Result<(), LiveError> {
+        let request = pb::AuthDisableRequest {};
+        let done = self.request("auth disable", request, |channel, request| async {
+            AuthClient::new(channel).auth_disable(request).await
+        });
+        done.await?;
+        self.log_in().await.map(drop)
+    }
+
+    /// Removes a plan's keys, users and roles, and restores the original authentication setting.
+    pub(crate) async fn clean(
+        &self,
+        initial: &InitialAuthState,
+        names: &Namespace,
+    ) -> Result<(), LiveError> {
+        self.log_in().await?;
+        let (key, range_end) = names.range();
+        let request = pb::DeleteRangeRequest {
+            key: key.into(),
+            range_end: range_end.into(),
+            prev_kv: false,
+        };
+        self.request(
+            "deleting a plan's keys",
+            request,
+            |channel, request| async { KvClient::new(channel).delete_range(request).await },
+        )
+        .await?;
+        let is_auth_enabled = self.token().is_some();
+        if !initial.is_auth_enabled && is_auth_enabled {
+            self.disable_auth().await?;
+        }
+        for name in self.users().await? {
+            if names.has_name(&name) || name == ROOT && !initial.has_root {
+                self.delete_user(name).await?;
+            }
+        }
+        for role in self.roles().await? {
+            if names.has_name(&role) || role == ROOT && !initial.has_root_role {
+                self.delete_role(role).await?;
+            }
+        }
+        if initial.is_auth_enabled && !is_auth_enabled {
+            let request = pb::AuthEnableRequest {};
+            let done = self.request("auth enable", request, |channel, request| async {
+                AuthClient::new(channel).auth_enable(request).await
+            });
+            done.await?;
+            self.log_in().await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_user(&self, name: String) -> Result<(), LiveError> {
+        let request = pb::AuthUserDeleteRequest { name };
+        let done = self.request(
+            "deleting a plan's user",
+            request,
+            |channel, request| async { AuthClient::new(channel).user_delete(request).await },
+        );
+        ignore_not_found(done.await.map(|_| ()), "user name not found")
+    }
+
+    async fn delete_role(&self, role: String) -> Result<(), LiveError> {
+        let request = pb::AuthRoleDeleteRequest { role };
+        let done = self.request(
+            "deleting a plan's role",
+            request,
+            |channel, request| async { AuthClient::new(channel).role_delete(request).await },
+        );
+        ignore_not_found(done.await.map(|_| ()), "role name not found")
+    }
+}
+
+/// Returns a range request for a key that is not expected to exist.
+fn probe_request() -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: "\0".into(),
+        ..pb::RangeRequest::default()
+    }
+}
+
+/// Treats an error containing `text` as success, because an earlier attempt of the retried delete may have succeeded.
+fn ignore_not_found(result: Result<(), LiveError>, text: &str) -> Result<(), LiveError> {
+    match result {
+        Err(LiveError::Cluster(message)) if message.contains(text) => Ok(()),
+        result => result,
+    }
+}

@@ -1,0 +1,34 @@
+//! Errors that prevent a verdict.
+
+use gatehouse_clients::plan::scenarios::ScenarioError;
+use gatehouse_judge::history_file::HistoryError;
+use std::io;
+use tonic::Status;
+
+/// An error that ends the program without a verdict.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LiveError {
+    /// The command-line arguments are invalid or cannot be used with this cluster.
+    #[error("{0}")]
+    Usage(String),
+    /// A cluster operation before or after a plan failed.
+    #[error("the cluster: {0}")]
+    Cluster(String),
+    /// A scenario cannot be read.
+    #[error(transparent)]
+    Scenario(#[from] ScenarioError),
+    /// A history cannot be saved.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    /// An I/O operation failed, such as printing the results.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl LiveError {
+    /// Returns the error for a failed admin request. `what` describes the request.
+    pub(crate) fn request_failed(what: &str, status: &Status) -> LiveError {
+        let (code, message) = (status.code(), status.message().escape_debug());
+        LiveError::Cluster(format!("{what}: {code:?}: {message}"))
+    }
+}

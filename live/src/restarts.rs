@@ -1,0 +1,151 @@
+//! Discards local reads from members that are catching up after a restart.
+//!
+//! A killed member restarts from the state on its disk, which may predate the plan. Until the member has caught up, the
+//! plan's calls cannot explain its local state.
+
+use gatehouse_judge::record::{Event, Outcome, What};
+use std::collections::BTreeMap;
+
+/// Prefix of the text of a kill fault in a history. The member's number follows it.
+const KILL_PREFIX: &str = "kill n";
+
+/// Number of times a member has been killed, now and at its last successful linearizable call.
+#[derive(Clone, Copy, Default)]
+struct KillCounts {
+    killed: u32,
+    caught_up: u32,
+}
+
+/// A call that has not returned yet.
+struct PendingCall {
+    member: u64,
+    is_local: bool,
+    /// Kill counts of the member when the call was sent.
+    kills: KillCounts,
+}
+
+/// Marks the outcome of a local read as unknown if its member had been killed and had not caught up yet.
+pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
+    let mut members: BTreeMap<u64, KillCounts> = BTreeMap::new();
+    let mut calls = BTreeMap::new();
+    for event in events {
+        match &mut event.what {
+            What::Fault { what } => {
+                let killed = what.strip_prefix(KILL_PREFIX);
+                if let Some(killed) = killed.and_then(|member| member.parse().ok()) {
+                    members.entry(killed).or_default().killed += 1;
+                }
+            }
+            What::Invoke {
+                call, member, op, ..
+            } => {
+                let pending = PendingCall {
+                    member: *member,
+                    is_local: op.is_local(),
+                    kills: *members.entry(*member).or_default(),
+                };
+                calls.insert(*call, pending);
+            }
+            What::Return { call, outcome } => {
+                let Some(pending) = calls.remove(call) else {
+                    continue;
+                };
+                let current = members.entry(pending.member).or_default();
+                let was_killed = current.killed != pending.kills.killed;
+                if pending.is_local
+                    && (was_killed || pending.kills.killed != pending.kills.caught_up)
+                {
+                    *outcome = unknown("the member came back");
+                } else if !pending.is_local && !was_killed && matches!(outcome, Outcome::Ok(_)) {
+                    current.caught_up = current.killed;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Marks the outcome of every call as unknown.
+pub(crate) fn discard_all_outcomes(events: &mut [Event]) {
+    for event in events {
+        if let What::Return { outcome, .. } = &mut event.what {
+            *outcome = unknown("the cluster was down before its revisions were read");
+        }
+    }
+}
+
+fn unknown(reason: &str) -> Outcome {
+    Outcome::Unknown {
+        code: "Unknown".into(),
+        message: reason.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::record::Op;
+
+    #[test]
+    fn local_reads_count_again_once_restarted_member_has_caught_up() {
+        let get = |serializable| Op::Get {
+            key: "a".into(),
+            range_end: "".into(),
+            serializable,
+            limit: 0,
+            revision: 0,
+            count_only: false,
+            in_parts: false,
+        };
+        let invoke = |call, member, local| What::Invoke {
+            call,
+            client: "alice".into(),
+            member,
+            token: None,
+            op: Box::new(get(local)),
+        };
+        let response = |call| What::Return {
+            call,
+            outcome: Outcome::Ok(Box::default()),
+        };
+        let what = KILL_PREFIX.to_owned() + "1";
+        let events = [
+            invoke(1, 1, true),
+            response(1),
+            invoke(2, 1, true),
+            What::Fault { what },
+            response(2),
+            invoke(3, 1, true),
+            invoke(4, 2, true),
+            response(3),
+            response(4),
+            invoke(5, 1, false),
+            response(5),
+            invoke(6, 1, true),
+            response(6),
+        ];
+        let events = events.into_iter().map(|what| Event { at_us: 0, what });
+        let mut events: Vec<Event> = events.collect();
+        discard_stale_local_reads(&mut events);
+        let kept = events.iter().filter_map(|event| match &event.what {
+            What::Return { call, outcome } => matches!(outcome, Outcome::Ok(_)).then_some(*call),
+            _ => None,
+        });
+        assert_eq!(kept.collect::<Vec<_>>(), [1, 4, 5, 6]);
+    }
+
+    #[test]
+    fn discarding_all_outcomes_makes_them_unknown() {
+        let outcome = Outcome::Ok(Box::default());
+        let response = What::Return { call: 1, outcome };
+        let mut events = [Event {
+            at_us: 0,
+            what: response,
+        }];
+        discard_all_outcomes(&mut events);
+        let What::Return { outcome, .. } = &events[0].what else {
+            unreachable!("it was an answer")
+        };
+        assert!(matches!(outcome, Outcome::Unknown { .. }));
+    }
+}

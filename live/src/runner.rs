@@ -1,0 +1,271 @@
+//! Runs one plan on the cluster, from setup to verdict.
+
+use crate::admin::InitialAuthState;
+use crate::error::LiveError;
+use crate::faults::{FaultCommands, inject};
+use crate::interrupt::Interrupt;
+use crate::members::{AdminClient, RETRY_TIMEOUT};
+use crate::namespace::Namespace;
+use crate::restarts;
+use crate::site::LiveSite;
+use gatehouse_clients::client::{self, SetupFailure};
+use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::plan::Plan;
+use gatehouse_judge::record::{Event, Header, History};
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict_of;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// Stack size of the checker thread, in bytes. The search for an order recurses deeply.
+const CHECKER_STACK_BYTES: usize = 64 << 20;
+
+/// Interval at which a running plan checks for an interrupt.
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Result of running one plan.
+pub(crate) struct PlanResult {
+    pub(crate) verdict: Verdict,
+    pub(crate) calls: u64,
+    pub(crate) elapsed: Duration,
+    pub(crate) history: History,
+    /// Whether a member is down, so that no further plan can run.
+    pub(crate) is_cluster_down: bool,
+}
+
+/// A failure detected while running a plan, as opposed to one that the checker finds in the history.
+struct RunFailure {
+    verdict: Verdict,
+    /// Whether a member has stopped serving requests.
+    is_down: bool,
+}
+
+/// Runs plans on one cluster.
+pub(crate) struct PlanRunner {
+    pub(crate) members: Arc<AdminClient>,
+    pub(crate) initial: InitialAuthState,
+    pub(crate) commands: FaultCommands,
+    pub(crate) interrupt: Interrupt,
+}
+
+impl PlanRunner {
+    /// Runs a plan in the namespace `names`, removes its data from the cluster, and checks its history.
+    pub(crate) async fn run_plan(
+        &self,
+        plan: Arc<Plan>,
+        seed: u64,
+        names: Namespace,
+    ) -> Result<PlanResult, LiveError> {
+        let start = Instant::now();
+        let (members, initial) = (Arc::clone(&self.members), &self.initial);
+        let base = self.prepare(&names).await?;
+        let site = LiveSite::new(
+            (Arc::clone(&plan), seed),
+            Arc::clone(&members),
+            names.clone(),
+            (base, initial.has_root),
+        );
+        let site = Arc::new(site);
+        let outcome = self.execute(&site).await;
+        let recorded = site.take_recorded();
+        let is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
+        // Remove the plan's data even if the run failed.
+        let revision_map = match &outcome {
+            Ok(_) => Some(members.revisions(base, &names).await),
+            Err(_) => None,
+        };
+        match self.clean(&names).await {
+            Err(failure) if is_cluster_down => eprintln!("{failure}"),
+            cleaned => cleaned?,
+        }
+        let run_failure = outcome?.map(|run_failure| run_failure.verdict);
+        let mut events = recorded.events;
+        match revision_map {
+            // Responses cannot be compared with each other without knowing which revisions other clients wrote.
+            Some(Err(_)) if is_cluster_down => restarts::discard_all_outcomes(&mut events),
+            Some(revisions) => {
+                revisions?.convert_events(&mut events);
+                restarts::discard_stale_local_reads(&mut events);
+            }
+            None => {}
+        }
+        let history = self.history(&plan, seed, events, run_failure.as_ref());
+        let (verdict, history) = check_history(history).await?;
+        Ok(PlanResult {
+            verdict,
+            calls: recorded.calls,
+            elapsed: start.elapsed(),
+            history,
+            is_cluster_down,
+        })
+    }
+
+    /// Returns a `Stuck` result if a member has stopped serving, to explain why a plan could not run.
+    pub(crate) async fn check_outage(&self, plan: &Plan, seed: u64) -> Option<PlanResult> {
+        let member = self
+            .members
+            .wait_until_all_serve(Duration::ZERO)
+            .await
+            .err()?;
+        let verdict = self.member_down(member).verdict;
+        Some(PlanResult {
+            history: self.history(plan, seed, Vec::new(), Some(&verdict)),
+            verdict,
+            calls: 0,
+            elapsed: Duration::ZERO,
+            is_cluster_down: true,
+        })
+    }
+
+    /// Brings the cluster into the state in which plans start, and returns its revision. On failure, restores the
+    /// original authentication setting.
+    async fn prepare(&self, names: &Namespace) -> Result<i64, LiveError> {
+        let prepared = async {
+            self.members
+                .disable_auth_unless_shared(&self.initial)
+                .await?;
+            self.members.catch_up().await?;
+            self.members.revision().await
+        };
+        let prepared = prepared.await;
+        if prepared.is_err() {
+            self.clean(names).await?;
+        }
+        prepared
+    }
+
+    /// Removes a plan's data. On failure, tells the user how to clean up manually.
+    async fn clean(&self, names: &Namespace) -> Result<(), LiveError> {
+        let cleaned = self.members.clean(&self.initial, names).await;
+        if cleaned.is_err() {
+            let initial_state = if self.initial.is_auth_enabled {
+                "on"
+            } else {
+                "off"
+            };
+            eprintln!(
+                "could not clean up: --clean removes the plan's data; check that authentication is {initial_state}, as it was before"
+            );
+        }
+        cleaned
+    }
+
+    fn history(
+        &self,
+        plan: &Plan,
+        seed: u64,
+        events: Vec<Event>,
+        run_failure: Option<&Verdict>,
+    ) -> History {
+        let mut header = Header::new(&plan.name, self.members.count());
+        header.seed = seed;
+        let mut history = History { header, events };
+        history.events.push(history.ending(run_failure));
+        history
+    }
+
+    fn member_down(&self, member: u64) -> RunFailure {
+        let sentence = format!("n{member} ({}) does not serve", self.members.url(member));
+        RunFailure {
+            is_down: true,
+            ..run_failure(VerdictKind::Stuck, "P17", sentence)
+        }
+    }
+
+    /// Runs the plan's setup, clients and faults. Returns the failure that the run itself detected, if any.
+    async fn execute(&self, live: &Arc<LiveSite>) -> Result<Option<RunFailure>, LiveError> {
+        let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
+        let plan = live.plan();
+        match client::set_up(site()).await {
+            Ok(()) => {}
+            Err(SetupFailure::Refused(sentence)) => {
+                return Ok(Some(run_failure(VerdictKind::Undecided, "setup", sentence)));
+            }
+            Err(SetupFailure::Stuck(sentence)) => {
+                return Ok(Some(run_failure(VerdictKind::Stuck, "P17", sentence)));
+            }
+        }
+        live.finish_setup();
+        let mut faults = JoinSet::new();
+        let (finished_tx, finished_rx) = watch::channel(false);
+        for (number, fault) in (1..).zip(&plan.faults) {
+            let (members, commands) = (Arc::clone(&self.members), self.commands.clone());
+            let fault = (fault.clone(), number);
+            faults.spawn(inject(
+                site(),
+                members,
+                commands,
+                fault,
+                finished_rx.clone(),
+            ));
+        }
+        let mut clients = JoinSet::new();
+        let planned = plan.clients.iter().enumerate();
+        let named = planned.flat_map(|(planned, client)| {
+            client.names().into_iter().map(move |name| (planned, name))
+        });
+        for (number, (planned, name)) in (1..).zip(named) {
+            clients.spawn(client::run(site(), planned, name, number));
+        }
+        let limit = Duration::from_millis(plan.limit_ms);
+        let in_time = timeout(limit, async {
+            while !self.interrupt.is_set() {
+                match timeout(INTERRUPT_POLL_INTERVAL, clients.join_next()).await {
+                    Ok(None) => break,
+                    Ok(Some(Err(error))) => return Err(LiveError::Cluster(error.to_string())),
+                    Ok(Some(Ok(()))) | Err(_) => {}
+                }
+            }
+            Ok(())
+        });
+        let in_time = in_time.await;
+        clients.shutdown().await;
+        finished_tx.send_replace(true);
+        // Wait for active faults, so that each one runs its recovery command.
+        while let Some(done) = faults.join_next().await {
+            done.map_err(|error| LiveError::Cluster(error.to_string()))??;
+        }
+        if let Err(member) = self.members.wait_until_all_serve(RETRY_TIMEOUT).await {
+            return Ok(Some(self.member_down(member)));
+        }
+        let Ok(result) = in_time else {
+            let sentence = format!("the plan was not over after {} s", limit.as_secs());
+            return Ok(Some(run_failure(VerdictKind::Stuck, "P17", sentence)));
+        };
+        result.map(|()| None)
+    }
+}
+
+fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailure {
+    RunFailure {
+        verdict: Verdict {
+            kind,
+            property: Some(property.to_owned()),
+            sentence,
+            calls: Vec::new(),
+            explanation: Vec::new(),
+        },
+        is_down: false,
+    }
+}
+
+/// Runs the checker on a thread with a stack large enough for its search.
+async fn check_history(history: History) -> Result<(Verdict, History), LiveError> {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    let check = move || {
+        let verdict = verdict_of(&history);
+        // Sending cannot fail while the caller awaits the receiver.
+        let _ = sender.send((verdict, history));
+    };
+    let thread = thread::Builder::new()
+        .name("judge".to_owned())
+        .stack_size(CHECKER_STACK_BYTES);
+    thread.spawn(check)?;
+    receiver
+        .await
+        .map_err(|_| LiveError::Cluster("the judge panicked; see stderr".to_owned()))
+}

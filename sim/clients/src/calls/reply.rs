@@ -1,0 +1,127 @@
+//! Converts the server's protobuf responses to the `Reply` type that histories store.
+
+use gatehouse::pb::authpb::{Permission, permission};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::pb::mvccpb::event::EventType;
+use gatehouse::pb::mvccpb::{Event, KeyValue};
+use gatehouse_judge::record::{Change, GetOptions, Grant, GrantKind, Op, Pair, Reply};
+use gatehouse_judge::text::Text;
+use pb::response_op::Response as TxnOp;
+
+/// Returns a reply that holds only the revision from `header`.
+pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
+    Reply {
+        revision: header.map_or(0, |header| header.revision),
+        ..Reply::default()
+    }
+}
+
+/// Converts bytes to text. Plans write only valid UTF-8, so a replacement character in the result indicates a bug.
+pub(super) fn text(bytes: &[u8]) -> Text {
+    String::from_utf8_lossy(bytes).as_ref().into()
+}
+
+pub(super) fn pair(kv: &KeyValue) -> Pair {
+    Pair {
+        key: text(&kv.key),
+        value: text(&kv.value),
+        create_revision: kv.create_revision,
+        mod_revision: kv.mod_revision,
+        version: kv.version,
+    }
+}
+
+pub(super) fn put(response: pb::PutResponse) -> Reply {
+    Reply {
+        kvs: response.prev_kv.iter().map(pair).collect(),
+        ..header(response.header.as_ref())
+    }
+}
+
+pub(super) fn range(op: Option<&Op>, response: &pb::RangeResponse) -> Reply {
+    let kvs = response.kvs.iter().map(pair).collect();
+    let leases = response.kvs.iter().map(|kv| kv.lease);
+    let names = match op {
+        Some(Op::GetWith { revision, .. }) => GetOptions::names(*revision, leases, response.more),
+        _ => Vec::new(),
+    };
+    Reply {
+        names,
+        kvs,
+        count: response.count,
+        ..header(response.header.as_ref())
+    }
+}
+
+pub(super) fn delete(response: pb::DeleteRangeResponse) -> Reply {
+    let kvs = response.prev_kvs.iter().map(pair).collect();
+    Reply {
+        kvs,
+        count: response.deleted,
+        ..header(response.header.as_ref())
+    }
+}
+
+pub(super) fn txn(op: Option<&Op>, txn_response: pb::TxnResponse) -> Reply {
+    let branch: &[Op] = match op {
+        Some(Op::Txn { success, .. }) if txn_response.succeeded => success,
+        Some(Op::Txn { failure, .. }) => failure,
+        _ => &[],
+    };
+    let responses = txn_response
+        .responses
+        .into_iter()
+        .enumerate()
+        .map(|(at, response)| match response.response {
+            Some(TxnOp::ResponseRange(txn_response)) => range(branch.get(at), &txn_response),
+            Some(TxnOp::ResponsePut(txn_response)) => put(txn_response),
+            Some(TxnOp::ResponseDeleteRange(txn_response)) => delete(txn_response),
+            Some(TxnOp::ResponseTxn(txn_response)) => txn(branch.get(at), txn_response),
+            None => Reply::default(),
+        });
+    Reply {
+        succeeded: Some(txn_response.succeeded),
+        responses: responses.collect(),
+        ..header(txn_response.header.as_ref())
+    }
+}
+
+/// Converts a LeaseTimeToLive response. Records the granted TTL, because the remaining TTL depends on the member's
+/// clock.
+pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
+    let is_known = response.ttl >= 0;
+    let ttl = if is_known {
+        response.granted_ttl
+    } else {
+        response.ttl
+    };
+    Reply {
+        ttl: Some(ttl),
+        names: response.keys.iter().map(|key| text(key)).collect(),
+        ..header(response.header.as_ref())
+    }
+}
+
+/// Converts a watch event to a `Change`.
+pub(super) fn change(event: &Event) -> Change {
+    let kv = event.kv.clone().unwrap_or_default();
+    let is_put = event.r#type() == EventType::Put;
+    Change {
+        revision: kv.mod_revision,
+        key: text(&kv.key),
+        value: is_put.then(|| text(&kv.value)),
+    }
+}
+
+pub(super) fn grant(granted: &Permission) -> Grant {
+    let kind = match granted.perm_type() {
+        permission::Type::Read => GrantKind::Read,
+        permission::Type::Write => GrantKind::Write,
+        permission::Type::Readwrite => GrantKind::Readwrite,
+    };
+    Grant {
+        kind,
+        key: text(&granted.key),
+        range_end: text(&granted.range_end),
+    }
+}

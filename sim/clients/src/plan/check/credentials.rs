@@ -1,0 +1,79 @@
+//! Validates a plan's JWT settings and client certificates.
+
+use super::value::{CheckResult, invalid};
+use crate::plan::jwt::METHODS;
+use crate::plan::{Plan, Step};
+use gatehouse_judge::record::Op;
+
+/// Maximum JWT lifetime, in seconds: ten days, which exceeds any possible clock error.
+const TTL_S_MAX: u64 = 864_000;
+
+/// The CNs for which the simulator has client certificates.
+const CERTIFICATES: [&str; 4] = ["root", "alice", "bob", "nobody"];
+
+impl Plan {
+    pub(super) fn check_jwt_config(&self) -> CheckResult {
+        let Some(signed) = &self.cluster.signed_tokens else {
+            return Ok(());
+        };
+        let field = |name: &str| format!("cluster.signed_tokens.{name}");
+        if !METHODS.contains(&signed.method.as_str()) {
+            let known = METHODS.join(", ");
+            let problem = format!("there is no \"{}\", only {known}", signed.method);
+            return invalid(field("method"), problem);
+        }
+        if !(1..=TTL_S_MAX).contains(&signed.ttl_s) {
+            let problem = format!("1 to {TTL_S_MAX}, not {}", signed.ttl_s);
+            return invalid(field("ttl_s"), problem);
+        }
+        if signed.is_symmetric() && !signed.verify_only.is_empty() {
+            let problem = format!("with {}, whoever verifies can sign", signed.method);
+            return invalid(field("verify_only"), problem);
+        }
+        let mut members = signed.verify_only.iter();
+        members.try_for_each(|member| self.check_member(&field("verify_only"), *member))
+    }
+
+    /// Checks each client's `certificate`. Only a few CNs have a built-in certificate.
+    pub(super) fn check_certificates(&self) -> CheckResult {
+        for client in &self.clients {
+            let Some(name) = &client.certificate else {
+                continue;
+            };
+            let field = format!("client \"{}\", certificate", client.name);
+            if !self.cluster.tls {
+                return invalid(field, "the cluster does not speak TLS");
+            }
+            if client.steps.iter().any(|step| step.op.place().is_some()) {
+                return invalid(field, "locks and elections are for clients with tokens");
+            }
+            if !CERTIFICATES.contains(&name.as_str()) {
+                let known = CERTIFICATES.join(", ");
+                return invalid(
+                    field,
+                    format!("there is none for \"{name}\", only for {known}"),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a step's `issue`. The step must read the auth revision, and the cluster must accept JWTs.
+    pub(super) fn check_external_jwt(&self, field: &str, step: &Step) -> CheckResult {
+        let Some(issue) = &step.when.issue else {
+            return Ok(());
+        };
+        let field = format!("{field}, issue");
+        if step.op != (Op::AuthStatus {}) {
+            return invalid(field, "only auth-status tells the auth revision");
+        }
+        if self.cluster.signed_tokens.is_none() {
+            return invalid(field, "the cluster has no signed tokens");
+        }
+        if issue.ttl_s > TTL_S_MAX {
+            let problem = format!("ttl_s is at most {TTL_S_MAX}, not {}", issue.ttl_s);
+            return invalid(field, problem);
+        }
+        Ok(())
+    }
+}

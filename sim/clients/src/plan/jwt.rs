@@ -1,0 +1,73 @@
+//! Plan settings for clusters that use JWTs, and for JWTs that are signed outside the cluster.
+
+use gatehouse_judge::record::SignedRules;
+use serde::{Deserialize, Serialize};
+
+/// All signing methods that a member supports.
+pub(super) const METHODS: [&str; 12] = [
+    "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256",
+    "ES384", "EdDSA",
+];
+
+/// Settings of a cluster whose logins return JWTs. The keys are built in, so that a seed always produces the same run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct JwtConfig {
+    /// The signing method, as named in `--auth-token`.
+    pub method: String,
+    /// Token lifetime from the login, in seconds on the signing member's wall clock.
+    pub ttl_s: u64,
+    /// Members that have only the public key, and so can verify tokens but not issue them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub verify_only: Vec<u64>,
+}
+
+impl Default for JwtConfig {
+    fn default() -> JwtConfig {
+        JwtConfig {
+            method: "EdDSA".to_owned(),
+            ttl_s: 300,
+            verify_only: Vec::new(),
+        }
+    }
+}
+
+impl JwtConfig {
+    /// Returns the JWT settings that the checker needs.
+    pub(super) fn rules(&self) -> SignedRules {
+        SignedRules {
+            ttl_s: self.ttl_s,
+            verify_only: self.verify_only.clone(),
+        }
+    }
+
+    /// Returns whether the method uses one shared key, so that every member that verifies can also sign.
+    pub(super) fn is_symmetric(&self) -> bool {
+        self.method.starts_with("HS")
+    }
+}
+
+/// A JWT that is signed outside the cluster with the private key, without a login. It carries the auth revision that an
+/// `auth-status` step returned.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ExternalJwt {
+    /// The user that the token names.
+    pub user: String,
+    /// Token lifetime, in seconds. 0 gives a token that has already expired.
+    pub ttl_s: u64,
+    /// Offset added to the auth revision in the token.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub revision_off: i64,
+    /// Whether to sign with a key that no member trusts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub forged: bool,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(number: &i64) -> bool {
+    *number == 0
+}

@@ -1,0 +1,154 @@
+//! Seeded random number generators, one for each purpose. With separate streams, a change in one place (one more fault,
+//! one step fewer) does not shift the random numbers used elsewhere.
+//!
+//! Task scheduling and network latency use the simulated runtime's own generator, which is seeded with the run's seed.
+//! Everything else that the plan leaves open is decided by these generators.
+
+pub use crate::deprecated::rng::*;
+
+/// The purpose of a generator. Each purpose gets an independent stream from the same seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RngPurpose {
+    /// The timing and targets of faults.
+    Faults,
+    /// The choices and timing of one client. The value is the client's number.
+    Client(u64),
+    /// The lengths of the delays in delay windows.
+    Windows,
+    /// The delays of slow links.
+    Links,
+    /// The loss, duplication and delay of individual messages between members.
+    Messages,
+    /// The state of one member's disk after a crash. The value is the member's number.
+    Disk(u64),
+    /// The content of one part of a generated plan. The value combines the numbers of the profile and of the part.
+    Plan(u64),
+    /// The CPU speed of each member.
+    Processors,
+}
+
+impl RngPurpose {
+    /// Returns the constant that distinguishes this purpose's stream from all others.
+    fn salt(self) -> u64 {
+        match self {
+            RngPurpose::Faults => 0x6661_756c_7473,
+            RngPurpose::Client(client) => mix(0x0077_6f72_6b6c_6f61 ^ mix(client)),
+            RngPurpose::Windows => 0x0077_696e_646f_7773,
+            RngPurpose::Processors => 0x6370_7573,
+            RngPurpose::Links => 0x006c_696e_6b73,
+            RngPurpose::Messages => 0x006d_6573_7361_6765,
+            RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),
+            RngPurpose::Plan(part) => mix(0x706c_616e ^ mix(part)),
+        }
+    }
+}
+
+/// A small deterministic random number generator (SplitMix64). The algorithm must not change, because every stored seed
+/// would then produce a different run.
+#[derive(Clone, Debug)]
+pub struct Rng(u64);
+
+impl Rng {
+    /// Creates the generator for `purpose` from `seed`.
+    pub fn new(seed: u64, purpose: RngPurpose) -> Rng {
+        Rng(mix(seed) ^ mix(purpose.salt()))
+    }
+
+    /// Returns the next 64 random bits.
+    pub fn draw(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        mix(self.0)
+    }
+
+    /// Returns a random number from `low` to `high` inclusive, or `low` if `low` is greater than `high`.
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+        match high.checked_sub(low) {
+            None | Some(0) => low,
+            Some(u64::MAX) => self.draw(),
+            // The modulo bias is below 2^-40 for every range that a plan can specify.
+            Some(width) => low + self.draw() % (width + 1),
+        }
+    }
+
+    /// Returns a random element of `choices`, which must not be empty.
+    pub(crate) fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+        *self.pick(choices).expect("there is a choice")
+    }
+
+    /// Returns a random number from `low` to `high` inclusive as an `i64`, the integer type of etcd's requests.
+    pub(crate) fn between_i64(&mut self, low: u32, high: u32) -> i64 {
+        self.between(low.into(), high.into()).cast_signed()
+    }
+
+    /// Returns `true` with the given probability, which ranges from 0 to 1.
+    pub fn chance(&mut self, probability: f64) -> bool {
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "53 random bits fit a double exactly"
+        )]
+        let unit = (self.draw() >> 11) as f64 / (1_u64 << 53) as f64;
+        unit < probability
+    }
+
+    /// Returns a random element of `choices`, or `None` if the slice is empty.
+    pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> Option<&'a T> {
+        let last = choices.len().checked_sub(1)? as u64;
+        let at = self.between(0, last);
+        choices.get(usize::try_from(at).expect("an index into a slice in memory"))
+    }
+}
+
+/// SplitMix64's finaliser: every input bit affects every output bit.
+fn mix(mut bits: u64) -> u64 {
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_purpose_gets_a_different_stream_from_the_same_seed() {
+        let first = |purpose| Rng::new(7, purpose).draw();
+        let draws = [
+            first(RngPurpose::Faults),
+            first(RngPurpose::Windows),
+            first(RngPurpose::Links),
+            first(RngPurpose::Client(1)),
+            first(RngPurpose::Client(2)),
+            first(RngPurpose::Disk(1)),
+            first(RngPurpose::Disk(2)),
+            first(RngPurpose::Plan(1)),
+            first(RngPurpose::Plan(2)),
+        ];
+        let distinct: std::collections::BTreeSet<u64> = draws.into_iter().collect();
+        assert_eq!(distinct.len(), draws.len());
+    }
+
+    #[test]
+    fn rng_output_for_a_fixed_seed_never_changes() {
+        let mut rng = Rng::new(1, RngPurpose::Faults);
+        let draws = [
+            rng.draw(),
+            rng.draw(),
+            rng.between(10, 20),
+            rng.between(5, 5),
+        ];
+        assert_eq!(
+            draws,
+            [1_916_409_566_651_768_003, 10_844_208_349_968_039_254, 20, 5]
+        );
+    }
+
+    #[test]
+    fn between_includes_both_bounds_and_edge_cases_are_handled() {
+        let mut rng = Rng::new(3, RngPurpose::Windows);
+        let seen: std::collections::BTreeSet<u64> = (0..200).map(|_| rng.between(4, 6)).collect();
+        assert_eq!(seen.into_iter().collect::<Vec<_>>(), [4, 5, 6]);
+        assert_eq!((rng.between(9, 3), rng.pick::<u8>(&[])), (9, None));
+        assert!(rng.chance(1.0));
+        assert!(!rng.chance(0.0));
+    }
+}

@@ -1,0 +1,52 @@
+//! Detects data that a wrong serializable read disclosed.
+
+use crate::checker::evidence::ClientCall;
+use crate::checker::findings::PropertyViolation;
+use crate::checker::pass::ReplayPass;
+use crate::model::Refusal;
+use crate::record::{Outcome, Reply};
+
+/// Extends the violation of a serializable read if the read returned data that was written after its caller had lost
+/// access.
+pub(crate) fn annotate(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    violation: PropertyViolation,
+) -> PropertyViolation {
+    let Some((_, Outcome::Ok(reply))) = call.known_outcome() else {
+        return violation;
+    };
+    let index = call.served.map_or(0, |served| served.index);
+    let refused = pass.model.decide(call.caller(), call.op);
+    if !matches!(refused, Err(Refusal::PermissionDenied | Refusal::UserEmpty)) {
+        return violation;
+    }
+    let Some(revocation) = pass.last_permission_change(call, index) else {
+        return violation;
+    };
+    let entry = pass.evidence.log.entry(revocation.index);
+    let revoked_revision = entry.map_or(i64::MAX, |entry| entry.applied.kv_revision);
+    let newest = newest_revision(reply);
+    if newest <= revoked_revision {
+        return violation;
+    }
+    let subject = match pass.evidence.run.user_of(call) {
+        "" => "an anonymous caller",
+        user => user,
+    };
+    let sentence = format!(
+        "{}; it returned a value written at revision {newest}, after {subject} had lost access at index {}",
+        violation.sentence, revocation.index
+    );
+    PropertyViolation {
+        sentence,
+        ..violation
+    }
+}
+
+/// Returns the highest modification revision in a response, or 0 if it has no values.
+fn newest_revision(reply: &Reply) -> i64 {
+    let own = reply.kvs.iter().map(|pair| pair.mod_revision);
+    let inner = reply.responses.iter().map(newest_revision);
+    own.chain(inner).max().unwrap_or(0)
+}

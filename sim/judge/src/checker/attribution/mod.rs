@@ -1,0 +1,309 @@
+//! Determines which property a wrong decision violates.
+//!
+//! [`reasons`] describes the change that granted or revoked a permission or token, [`required_access`] detects errors at range
+//! boundaries (P14), [`name_reuse`] detects reused names (P15), and [`responses`] compares responses.
+
+pub(crate) mod disclosure;
+pub(crate) mod name_reuse;
+mod reasons;
+mod required_access;
+pub(crate) mod responses;
+
+use super::evidence::{ClientCall, EventPosition, describe};
+use super::findings::PropertyViolation;
+use super::pass::ReplayPass;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::model::Refusal;
+use crate::record::{Op, Outcome};
+use reasons::ViolationReason;
+
+/// The decision that the cluster reported for a call, and the one that the model expects.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DecisionComparison {
+    /// Index of the call's log entry, or of the view that served it.
+    pub(crate) index: u64,
+    /// Whether the call was decided in a view and not at a log entry.
+    pub(crate) from_view: bool,
+    pub(crate) expected: Result<(), Refusal>,
+    pub(crate) reported: Result<(), Refusal>,
+}
+
+/// Builds the violation for a wrong decision. `detected_at` is the event that reveals it.
+pub(crate) fn wrong_decision(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    detected_at: EventPosition,
+    decision: DecisionComparison,
+) -> PropertyViolation {
+    let DecisionComparison {
+        index,
+        from_view,
+        expected,
+        reported,
+    } = decision;
+    let (property, (reason, calls)) = match (reported, expected) {
+        (Err(Refusal::OldRevision), _) => ("P18", reasons::revision_not_stale(pass, call, index)),
+        (Ok(()), Err(Refusal::InvalidToken)) => ("P6", reasons::invalid_token(pass, call, index)),
+        (Ok(()), Err(Refusal::PermissionDenied | Refusal::UserEmpty)) => {
+            wrongly_allowed(pass, call, decision)
+        }
+        (Err(Refusal::InvalidToken), Ok(())) => {
+            let reason = match call.token {
+                Some(login) => (format!("the token of login {login} was good"), vec![login]),
+                None => ("no token was presented".to_owned(), Vec::new()),
+            };
+            ("P7", reason)
+        }
+        (Err(refusal @ (Refusal::PermissionDenied | Refusal::UserEmpty)), Ok(())) => {
+            wrongly_refused(pass, call, index, refusal)
+        }
+        _ => other_wrong_decision(pass, call, decision),
+    };
+    let location = if from_view {
+        "from the state at index"
+    } else {
+        "at index"
+    };
+    let kind = match (reported, expected) {
+        (Ok(()), Err(Refusal::InvalidToken)) => ViolationKind::AcceptedToken,
+        (Ok(()), _) => ViolationKind::Allowed,
+        (Err(Refusal::InvalidToken), Ok(())) if call.token.is_some() => {
+            ViolationKind::RejectedToken
+        }
+        (Err(_), Ok(())) => ViolationKind::Refused,
+        (Err(_), Err(_)) => ViolationKind::WrongResponse,
+    };
+    let was = describe_decision(reported);
+    let sentence = format!(
+        "{} was {was} {location} {index}, but {reason}",
+        describe::headline_with_call(pass.evidence.run, call, kind)
+    );
+    PropertyViolation {
+        event: detected_at.event,
+        property,
+        sentence,
+        calls: std::iter::once(call.number).chain(calls).collect(),
+    }
+}
+
+/// Builds the violation for a read that was ordered before a call that it should have seen.
+///
+/// `expected` is the expected decision at the lowest index that the read should have seen, or `None` if the replay did not
+/// reach that index.
+pub(crate) fn outdated_read(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    expected: Option<Result<(), Refusal>>,
+) -> Option<PropertyViolation> {
+    let late = pass.evidence.bounds.outdated_reads.get(&call.number)?;
+    let (end, outcome) = call.known_outcome()?;
+    let low = pass.evidence.bounds.window(call.number).low;
+    let allowed = matches!(outcome, Outcome::Ok(_));
+    let denied = matches!(outcome, Outcome::Refused { message, .. }
+        if Refusal::from_message(message) == Some(Refusal::PermissionDenied));
+    let user = pass.evidence.run.user_of(call);
+    let (property, (reason, calls)) = match expected {
+        Some(Err(Refusal::InvalidToken)) if allowed => {
+            ("P6", reasons::invalid_token(pass, call, low))
+        }
+        Some(Err(Refusal::PermissionDenied | Refusal::UserEmpty)) if allowed => {
+            let revocation = pass.last_permission_change(call, low);
+            ("P2", reasons::no_permission(pass, user, revocation))
+        }
+        Some(Ok(())) if denied => {
+            let last_grant = pass.last_permission_change(call, low);
+            ("P3", reasons::has_permission(pass, user, last_grant))
+        }
+        _ => {
+            let unseen = describe::call_with_outcome(pass.evidence.run.call(late.unseen));
+            let reason = format!("{unseen} stands at index {low}");
+            ("LIN", (reason, vec![late.unseen]))
+        }
+    };
+    let was = if allowed { "answered" } else { "refused" };
+    let sentence = format!(
+        "{} was {was} from the state at index {}, but {reason}",
+        describe::headline_with_call(pass.evidence.run, call, ViolationKind::OutdatedState),
+        late.index
+    );
+    Some(PropertyViolation {
+        event: end.event,
+        property,
+        sentence,
+        calls: std::iter::once(call.number).chain(calls).collect(),
+    })
+}
+
+/// Returns the property and the reason for a call that was allowed without permission.
+fn wrongly_allowed(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    decision: DecisionComparison,
+) -> (&'static str, ViolationReason) {
+    let DecisionComparison {
+        index, from_view, ..
+    } = decision;
+    let low = pass.evidence.bounds.window(call.number).low;
+    let user = pass.evidence.run.user_of(call);
+    let accounts = pass.model.accounts();
+    let op = &*pass.model.keys().with_leased_keys(call.op);
+    if let Some(loss) = name_reuse::inherited_role(pass, user, op, index) {
+        let reason = reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated);
+        return ("P15", reason);
+    }
+    let revocation = pass.last_permission_change(call, index);
+    // If enabling auth removed a user's access, the user never had a grant for it.
+    let was_granted = revocation.is_some_and(|revocation| {
+        let op = pass.evidence.run.call(revocation.call).op;
+        user.is_empty() || !matches!(op, Op::AuthEnable {})
+    });
+    let was_known = revocation.is_none_or(|revocation| had_applied(pass, call, revocation.index));
+    if !was_granted && was_known && required_access::is_missing_at_boundary(accounts, user, op) {
+        let grants = reasons::describe_grants(pass, user);
+        let text = format!("{user} may only {grants}, which does not cover that");
+        return (
+            "P14",
+            (text, revocation.map(|t| t.call).into_iter().collect()),
+        );
+    }
+    let is_before = revocation.is_none_or(|revocation| revocation.index <= low);
+    let lacking = required_access::lacking(accounts, user, op);
+    let discloses = lacking.iter().any(|need| !need.to_write);
+    let property = match (call.is_serializable(), was_granted && is_before) {
+        (true, _) if matches!(call.op, Op::Watch { .. } | Op::WatchWith { .. }) => "P13",
+        (true, _) => "P4",
+        (false, true) => "P2",
+        (false, false) if is_admin(call.op) && !was_granted && is_before => "P16",
+        (false, false) if discloses || (from_view && is_admin(call.op)) => "P12",
+        (false, false) => "P1",
+    };
+    (property, reasons::no_permission(pass, user, revocation))
+}
+
+/// Returns the property and the reason for a call that was denied although the caller had permission.
+fn wrongly_refused(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+    refusal: Refusal,
+) -> (&'static str, ViolationReason) {
+    let low = pass.evidence.bounds.window(call.number).low;
+    let user = pass.evidence.run.user_of(call);
+    let last_grant = pass.last_permission_change(call, index);
+    let visible = last_grant.is_some_and(|last_grant| last_grant.index <= low);
+    // If the member had not applied the grant yet, the cause may be lag and not a range error.
+    let was_known = last_grant.is_none_or(|last_grant| had_applied(pass, call, last_grant.index));
+    if refusal == Refusal::PermissionDenied
+        && was_known
+        && !pass.model.accounts().is_admin(user)
+        && required_access::is_covered_at_boundary(pass.model.accounts(), user, call.op)
+    {
+        let grants = reasons::describe_grants(pass, user);
+        let text = format!("{user} may {grants}, which covers that");
+        return (
+            "P14",
+            (text, last_grant.map(|g| g.call).into_iter().collect()),
+        );
+    }
+    let property = match (call.is_serializable(), visible) {
+        (true, _) => "P4",
+        (false, true) => "P3",
+        (false, false) if is_admin(call.op) && last_grant.is_none() => "P16",
+        (false, false) => "P1",
+    };
+    (property, reasons::has_permission(pass, user, last_grant))
+}
+
+/// Returns the property and the reason for a wrong decision that concerns the request and not the caller's access.
+fn other_wrong_decision(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    decision: DecisionComparison,
+) -> (&'static str, ViolationReason) {
+    let DecisionComparison {
+        index,
+        expected,
+        reported,
+        ..
+    } = decision;
+    let should = format!("it should have been {}", describe_decision(expected));
+    if let Op::RevokeRole { user, role } = call.op
+        && reported == Ok(())
+        && let Some(loss) = name_reuse::lost_role(pass, user, role, index)
+    {
+        return (
+            "P15",
+            reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated),
+        );
+    }
+    // Two different errors indicate a wrong order of checks, not a failure to protect root.
+    let protects = match (expected, reported) {
+        (Ok(()), Err(refusal)) | (Err(refusal), Ok(())) => matches!(
+            refusal,
+            Refusal::InvalidManagement | Refusal::NoRootUser | Refusal::NoRootRole
+        ),
+        _ => false,
+    };
+    if protects && affects_root(call.op) {
+        let text = format!("{should}: while auth is on, root must be there and be root");
+        return ("P16", (text, Vec::new()));
+    }
+    let property = if call.is_serializable() { "P4" } else { "P1" };
+    (property, (should, Vec::new()))
+}
+
+/// Whether the call's member had applied `index` before the call was sent.
+fn had_applied(pass: &ReplayPass<'_>, call: &ClientCall<'_>, index: u64) -> bool {
+    pass.evidence
+        .applied_indices
+        .of_member(call.member, call.invoked.event)
+        >= index
+}
+
+fn describe_decision(decision: Result<(), Refusal>) -> String {
+    match decision {
+        Ok(()) => "allowed".to_owned(),
+        Err(refusal) => format!("refused with `{}`", refusal.text()),
+    }
+}
+
+/// Whether the call administers users, roles, the auth setting or the cluster. Login and AuthStatus are open to every
+/// caller.
+fn is_admin(op: &Op) -> bool {
+    !matches!(
+        op,
+        Op::Put { .. }
+            | Op::PutWith { .. }
+            | Op::Get { .. }
+            | Op::GetWith { .. }
+            | Op::Delete { .. }
+            | Op::Txn { .. }
+            | Op::LeaseGrant { .. }
+            | Op::LeaseRevoke { .. }
+            | Op::LeaseKeepAlive { .. }
+            | Op::LeaseTimeToLive { .. }
+            | Op::Leases {}
+            | Op::Lock { .. }
+            | Op::Unlock { .. }
+            | Op::Campaign { .. }
+            | Op::Proclaim { .. }
+            | Op::Resign { .. }
+            | Op::Leader { .. }
+            | Op::Observe { .. }
+            | Op::Watch { .. }
+            | Op::WatchWith { .. }
+            | Op::Login { .. }
+            | Op::AuthStatus {}
+    )
+}
+
+/// Whether the call is subject to the rule that user root exists and has role root while auth is enabled.
+fn affects_root(op: &Op) -> bool {
+    match op {
+        Op::UserDelete { user } => user == "root",
+        Op::RevokeRole { user, role } => user == "root" && role == "root",
+        Op::RoleDelete { role } => role == "root",
+        Op::AuthEnable {} => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,112 @@
+//! Detects violations that involve reused names (P15).
+//!
+//! A user or role that is deleted and recreated must start with nothing. This module computes the permissions that a
+//! buggy cluster would see if deletions did not remove role assignments.
+
+use crate::checker::pass::{AuthChange, ReplayPass};
+use crate::model::Accounts;
+use crate::record::Op;
+use crate::text::Text;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A role assignment that was removed because its user or its role was deleted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LostRole {
+    pub(crate) deleted: AuthChange,
+    /// The change that recreated the deleted user or role, if any.
+    pub(crate) recreated: Option<AuthChange>,
+}
+
+/// Role assignments removed by deletions, by user and role.
+type LostRoles = BTreeMap<(Text, Text), LostRole>;
+
+/// Returns a lost role of `user` if `op` would be allowed at `index` when recreated names inherited their old roles.
+pub(crate) fn inherited_role(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    op: &Op,
+    index: u64,
+) -> Option<LostRole> {
+    let (accounts, losses) = accounts_with_inheritance(pass, index);
+    if losses.is_empty() || !accounts.may(user, op) {
+        return None;
+    }
+    let of_user = losses.into_iter().filter(|((name, _), _)| name == user);
+    let recreated = of_user.filter(|(_, loss)| loss.recreated.is_some());
+    recreated.map(|(_, loss)| loss).next_back()
+}
+
+/// Returns the deletion that took `role` from `user`, unless the role was granted or revoked again up to `index`.
+pub(crate) fn lost_role(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    role: &str,
+    index: u64,
+) -> Option<LostRole> {
+    let (_, losses) = accounts_with_inheritance(pass, index);
+    losses.get(&(user.into(), role.into())).copied()
+}
+
+/// Returns the accounts at `index` of a buggy cluster in which a recreated user or role inherits its old role
+/// assignments.
+fn accounts_with_inheritance(pass: &ReplayPass<'_>, index: u64) -> (Accounts, LostRoles) {
+    let mut accounts = Accounts::default();
+    let mut losses = LostRoles::new();
+    let until = pass.changes.iter().take_while(|c| c.index <= index);
+    for change in until {
+        let op = pass.evidence.run.call(change.call).op;
+        let removed = removed_assignments(&accounts, op);
+        accounts.perform(op);
+        for pair in removed {
+            let deleted = *change;
+            let recreated = None;
+            losses.insert(pair, LostRole { deleted, recreated });
+        }
+        match op {
+            Op::GrantRole { user, role } | Op::RevokeRole { user, role } => {
+                losses.remove(&(user.clone(), role.clone()));
+            }
+            Op::UserAdd { .. } | Op::RoleAdd { .. } => {
+                restore_assignments(&mut accounts, &mut losses, *change, op);
+            }
+            _ => {}
+        }
+    }
+    (accounts, losses)
+}
+
+/// Returns the `(user, role)` assignments that `op` removes by deleting a user or a role.
+fn removed_assignments(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
+    match op {
+        Op::UserDelete { user } => {
+            let roles = accounts.roles_of(user).into_iter();
+            roles.map(|role| (user.clone(), role)).collect()
+        }
+        Op::RoleDelete { role } => {
+            let users = accounts.holders_of(role).into_iter();
+            users.map(|user| (user, role.clone())).collect()
+        }
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Restores the lost assignments of the user or role that `op` recreates, if both the user and the role exist.
+fn restore_assignments(
+    accounts: &mut Accounts,
+    losses: &mut LostRoles,
+    creation: AuthChange,
+    op: &Op,
+) {
+    for ((user, role), loss) in losses {
+        let is_named = matches!(op, Op::UserAdd { user: name, .. } if name == user)
+            || matches!(op, Op::RoleAdd { role: name } if name == role);
+        let exist = accounts.user(user).is_some() && accounts.role_names().contains(role);
+        if is_named && exist {
+            loss.recreated = Some(creation);
+            accounts.perform(&Op::GrantRole {
+                user: user.clone(),
+                role: role.clone(),
+            });
+        }
+    }
+}

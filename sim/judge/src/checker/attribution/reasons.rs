@@ -1,0 +1,218 @@
+//! Builds the second half of a violation message: why a permission or token was or was not valid, and which calls
+//! granted or revoked it.
+
+use crate::checker::evidence::{ClientCall, describe};
+use crate::checker::pass::{AuthChange, ReplayPass};
+use crate::model::InvalidationCause;
+use crate::record::Op;
+use crate::words;
+
+/// Maximum number of a user's grants in a message, to keep it readable.
+const GRANTS_SHOWN: usize = 4;
+
+/// Text that explains a violation, and the numbers of the calls that it mentions.
+pub(crate) type ViolationReason = (String, Vec<u64>);
+
+/// Explains why the call's token is invalid at `index`.
+pub(crate) fn invalid_token(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+) -> ViolationReason {
+    let Some(login) = call.token else {
+        return ("no token was presented".to_owned(), Vec::new());
+    };
+    if pass.evidence.run.signed.contains_key(&login) {
+        return invalid_jwt(pass, login, index);
+    }
+    let (Some(token), Op::Login { user, password }) =
+        (pass.model.token(login), pass.evidence.run.call(login).op)
+    else {
+        return (format!("login {login} had given no token"), vec![login]);
+    };
+    let since = pass.evidence.bounds.window(login).low;
+    let window = since..=token.index;
+    let last = pass.model.passwords().last_with(user, password, window);
+    let ended = last.and_then(|last| pass.first_epoch_change(user, last, index));
+    if let Some((why, call)) = expired_or_evicted(pass, login) {
+        let text = format!("its token is that of login {login}, which {why}");
+        return (text, std::iter::once(login).chain(call).collect());
+    }
+    let presented = format!(
+        "its token is that of login {login}, which presented {user}'s password `{password}`"
+    );
+    match ended {
+        Some(ended) => {
+            let by = describe::call_with_outcome(pass.evidence.run.call(ended.call));
+            let text = format!(
+                "{presented}, and that token ended when {by} took effect at index {}",
+                ended.index
+            );
+            (text, vec![login, ended.call])
+        }
+        None => (presented, vec![login]),
+    }
+}
+
+/// Explains why a JWT is invalid at `index`.
+fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason {
+    let signed = pass.evidence.run.signed[&login];
+    let (user, claim) = (&signed.user, signed.revision);
+    if signed.forged {
+        let text = format!("its token, that of call {login}, was signed with a foreign key");
+        return (text, vec![login]);
+    }
+    let text = format!("its token, that of call {login}, claims auth revision {claim}");
+    let revision_at = |change: &AuthChange| {
+        let entry = pass.evidence.log.entry(change.index);
+        entry.map_or(0, |entry| entry.applied.auth_revision)
+    };
+    let mut later = pass.changes.iter().filter(|change| change.index <= index);
+    let ended = later.find(|change| {
+        let moved = pass.first_epoch_change(user, change.index - 1, change.index);
+        moved.is_some() && revision_at(change) > claim
+    });
+    match ended {
+        Some(ended) => {
+            let by = describe::call_with_outcome(pass.evidence.run.call(ended.call));
+            let text = format!("{text}, and {by} had ended that at index {}", ended.index);
+            (text, vec![login, ended.call])
+        }
+        None => (
+            format!("{text}, which was nothing of {user}'s there"),
+            vec![login],
+        ),
+    }
+}
+
+/// Describes the expiry or eviction of a token, with the login that evicted it. Returns `None` if neither happened.
+fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Option<u64>)> {
+    let token = pass.model.token(login)?;
+    let end = token.invalidation?;
+    match end.cause {
+        InvalidationCause::Expired => {
+            let last = token.refreshed_at;
+            let text = format!(
+                "had expired at index {}, unused since index {last}",
+                end.index
+            );
+            Some((text, None))
+        }
+        InvalidationCause::Evicted(other) => {
+            let later = describe::call(pass.evidence.run.call(other));
+            let text = format!("had made room for {later} at index {}", end.index);
+            Some((text, Some(other)))
+        }
+        InvalidationCause::EpochChanged => None,
+    }
+}
+
+/// Explains that a deletion removed the user's role, and that recreating the name does not restore it.
+pub(crate) fn role_lost_by_deletion(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    deleted: AuthChange,
+    recreated: Option<AuthChange>,
+) -> ViolationReason {
+    let by = describe::call_with_outcome(pass.evidence.run.call(deleted.call));
+    let index = deleted.index;
+    let mut text = format!("{user} had lost that when {by} took effect at index {index}");
+    if let Some(recreated) = recreated {
+        let creation = describe::call(pass.evidence.run.call(recreated.call));
+        text = format!("{text}, and {creation} brings nothing back");
+    }
+    let calls = [Some(deleted), recreated].into_iter().flatten();
+    (text, calls.map(|change| change.call).collect())
+}
+
+/// Explains that `user` has no permission, because it was never granted or because the given change revoked it.
+pub(crate) fn no_permission(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    revocation: Option<AuthChange>,
+) -> ViolationReason {
+    let subject = if user.is_empty() {
+        "an anonymous caller"
+    } else {
+        user
+    };
+    match revocation {
+        Some(revocation) => {
+            let by = describe::call_with_outcome(pass.evidence.run.call(revocation.call));
+            let index = revocation.index;
+            let text =
+                format!("{subject} had no permission after {by} took effect at index {index}");
+            (text, vec![revocation.call])
+        }
+        None => (format!("{subject} had no permission for that"), Vec::new()),
+    }
+}
+
+/// Explains that `user` has permission, because the given change granted it or because the call needs none.
+pub(crate) fn has_permission(
+    pass: &ReplayPass<'_>,
+    user: &str,
+    grant: Option<AuthChange>,
+) -> ViolationReason {
+    match grant {
+        Some(grant) => {
+            let by = describe::call_with_outcome(pass.evidence.run.call(grant.call));
+            let index = grant.index;
+            let text = format!("{user} had the right since {by} took effect at index {index}");
+            (text, vec![grant.call])
+        }
+        None if user.is_empty() => ("that needs no right".to_owned(), Vec::new()),
+        None => (format!("{user} had the right to that"), Vec::new()),
+    }
+}
+
+/// Explains why the call should not have been refused for a stale auth revision.
+pub(crate) fn revision_not_stale(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+) -> ViolationReason {
+    let claims = &pass.evidence.run.signed;
+    let Some(signed) = call.token.and_then(|login| claims.get(&login)) else {
+        return unrelated_auth_change(pass, call, index);
+    };
+    let (claim, login) = (signed.revision, signed.call);
+    let now = pass.model.accounts().revision();
+    let text = format!(
+        "its token, that of call {login}, claims auth revision {claim}, and {now} was the newest: that is no reason here"
+    );
+    (text, vec![login])
+}
+
+/// Explains that no auth change justifies a stale-revision error without a JWT, and names the last change up to
+/// `index`.
+fn unrelated_auth_change(
+    pass: &ReplayPass<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+) -> ViolationReason {
+    let user = pass.evidence.run.user_of(call);
+    let before = pass
+        .changes
+        .iter()
+        .rev()
+        .find(|change| change.index <= index);
+    let Some(last) = before else {
+        return ("nothing had changed".to_owned(), Vec::new());
+    };
+    let by = describe::call(pass.evidence.run.call(last.call));
+    let text = format!(
+        "{by} at index {} was the last change of auth, and none is a reason to refuse {user} as old",
+        last.index
+    );
+    (text, vec![last.call])
+}
+
+/// Lists the user's grants for a message, up to `GRANTS_SHOWN` of them.
+pub(crate) fn describe_grants(pass: &ReplayPass<'_>, user: &str) -> String {
+    let grants = pass.model.accounts().grants_of(user);
+    let more = grants.len() > GRANTS_SHOWN;
+    let shown = grants.into_iter().take(GRANTS_SHOWN).map(words::grant);
+    let shown: Vec<String> = shown.chain(more.then(|| "…".to_owned())).collect();
+    shown.join(", ")
+}

@@ -1,0 +1,359 @@
+//! Finds the periods in which the cluster was stable: no fault was active, there was a leader, and no member had just
+//! restarted or changed its role. Timing guarantees apply only in these periods.
+
+use crate::record::{Event, History, What};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Time that a stable cluster may take to commit an entry, notice a deadline or notify a client. It is far above a
+/// round trip and a tick, so it is exceeded only if the step never happens.
+pub(super) const SLACK_US: u64 = 2_000_000;
+
+/// Prefixes of the events that start and end each kind of fault (`sim/src/run/faults/mod.rs`, `run/cluster/mod.rs`).
+/// The rest of the event names the target. A `restart` ends a `kill`, and is a brief disturbance even without one.
+const FAULT_PREFIXES: [(&str, &str); 8] = [
+    ("kill ", "restart "),
+    ("pause ", "resume "),
+    ("isolate ", "rejoin "),
+    ("cut ", "join "),
+    ("slow ", "as fast as before: "),
+    ("latency ", "latency as before"),
+    ("lose ", "loss as before"),
+    ("garble ", "messages as before"),
+];
+
+/// Texts that start and end each kind of disk fault, after `disk of n1 ` (`sim/src/run/faults/disk.rs`).
+const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
+    ("stalls", "goes on"),
+    ("syncs in ", "as fast as before"),
+    ("full but for ", "has room again"),
+    ("fails: ", "mended"),
+];
+
+/// Fragment of the event for a truncation of conflicting log entries. That is normal in raft and no disturbance.
+const TAIL_REMOVED: &str = " removed the log's entries ";
+
+/// Prefix of a clock fault, which is no disturbance: every time limit allows for the drift, and TTLs do not use the
+/// wall clock.
+const CLOCK: &str = "clock of ";
+
+/// Prefix of a version change, which is no disturbance: it takes effect at the next start, which has its own event.
+const VERSION: &str = "install ";
+
+/// Text of the event that ends all faults except slow links, which have their own end event.
+const HEAL: &str = "heal";
+
+/// The intervals of a run in which the cluster was not stable.
+#[derive(Debug, Default)]
+pub(super) struct Disturbances {
+    /// Start of each interval, and the latest end of this and all earlier intervals, in microseconds.
+    intervals: Vec<(u64, u64)>,
+    /// Time of the history's last event, in microseconds.
+    end_us: u64,
+}
+
+impl Disturbances {
+    /// Collects the disturbances in `history`.
+    pub(super) fn of(history: &History) -> Disturbances {
+        let mut disturbances = Disturbances::default();
+        let mut state = ClusterCondition::default();
+        // A new cluster has no leader, so it starts out disturbed.
+        let mut disturbed_since = Some(0);
+        for Event { at_us, what } in &history.events {
+            disturbances.end_us = *at_us;
+            let held_us = held_us(what);
+            if held_us.is_none() && !state.observe(what) {
+                continue;
+            }
+            let since = disturbed_since.take().unwrap_or(*at_us);
+            disturbances.add(since, at_us.saturating_add(held_us.unwrap_or(0)));
+            if !state.is_stable() {
+                disturbed_since = Some(*at_us);
+            }
+        }
+        if let Some(since) = disturbed_since {
+            disturbances.add(since, u64::MAX);
+        }
+        disturbances
+    }
+
+    /// Returns the last time up to `at_us` at which the cluster was disturbed, in microseconds.
+    pub(super) fn last_disturbed_at(&self, at_us: u64) -> u64 {
+        let begun = self.intervals.partition_point(|(from, _)| *from <= at_us);
+        let last = self.intervals[..begun].last();
+        last.map_or(0, |(_, to)| (*to).min(at_us))
+    }
+
+    /// Whether the cluster was stable from `from_us` to `to_us`. Returns `false` if the history ends before `to_us`.
+    pub(super) fn is_stable_between(&self, from_us: u64, to_us: u64) -> bool {
+        to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
+    }
+
+    /// Returns the first time at which the cluster has been stable for `length_us`, counting from `from_us` at the
+    /// earliest. Returns `None` if the history ends before then.
+    pub(super) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
+        let over = self.intervals.partition_point(|(_, to)| *to <= from_us);
+        let mut since_us = from_us;
+        for (from, to) in &self.intervals[over..] {
+            if since_us.checked_add(length_us)? < *from {
+                break;
+            }
+            since_us = *to;
+        }
+        let after_us = since_us.checked_add(length_us)?;
+        (after_us <= self.end_us).then_some(after_us)
+    }
+
+    fn add(&mut self, from: u64, to: u64) {
+        let last = self.intervals.last().map_or(0, |(_, last)| *last);
+        self.intervals.push((from, to.max(last)));
+    }
+}
+
+/// The current leaders and active faults, while the events are scanned.
+#[derive(Debug, Default)]
+struct ClusterCondition {
+    leaders: BTreeSet<u64>,
+    /// Number of active faults, by kind (an index into [`FAULT_PREFIXES`] followed by [`DISK_FAULT_TEXTS`]) and target.
+    faults: BTreeMap<(usize, String), u64>,
+    /// Whether an unrecognised fault has occurred. It counts as active until the faults are healed.
+    unknown: bool,
+}
+
+impl ClusterCondition {
+    fn is_stable(&self) -> bool {
+        !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
+    }
+
+    /// Applies an event. Returns whether the event starts or ends a disturbance.
+    fn observe(&mut self, what: &What) -> bool {
+        match what {
+            What::Role { member, leader, .. } => {
+                if *leader {
+                    self.leaders.insert(*member);
+                } else {
+                    self.leaders.remove(member);
+                }
+            }
+            What::Started { member, .. } => {
+                self.leaders.remove(member);
+            }
+            What::Fault { what } => self.observe_fault(what),
+            What::Healed => {
+                self.faults.clear();
+                self.unknown = false;
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn observe_fault(&mut self, what: &str) {
+        if what == HEAL {
+            self.faults.retain(|(kind, _), _| {
+                FAULT_PREFIXES
+                    .get(*kind)
+                    .is_some_and(|(verb, _)| *verb == "slow ")
+            });
+            self.unknown = false;
+            return;
+        }
+        if what.starts_with(CLOCK) || what.starts_with(VERSION) || what.contains(TAIL_REMOVED) {
+            return;
+        }
+        if let Some((member, state)) = what
+            .strip_prefix("disk of ")
+            .and_then(|rest| rest.split_once(' '))
+        {
+            for (kind, (begins, ends)) in (FAULT_PREFIXES.len()..).zip(DISK_FAULT_TEXTS) {
+                // Disk faults of one kind do not stack, so the first end event clears the fault.
+                if state.starts_with(begins) {
+                    self.faults.insert((kind, member.to_owned()), 1);
+                    return;
+                }
+                if state == ends {
+                    self.faults.remove(&(kind, member.to_owned()));
+                    return;
+                }
+            }
+        }
+        for (kind, (begins, ends)) in FAULT_PREFIXES.iter().enumerate() {
+            // Match the end event first, because it may have the same prefix as the start event.
+            if let Some(subject) = what.strip_prefix(ends) {
+                let subject = (kind, target(subject));
+                match self.faults.get_mut(&subject) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    _ => {
+                        self.faults.remove(&subject);
+                    }
+                }
+                return;
+            }
+            if let Some(subject) = what.strip_prefix(begins) {
+                // The end event does not repeat the latency or the rate, so these faults have no target.
+                let is_general = matches!(*begins, "latency " | "lose " | "garble ");
+                let subject = if is_general {
+                    String::new()
+                } else {
+                    target(subject)
+                };
+                *self.faults.entry((kind, subject)).or_default() += 1;
+                return;
+            }
+        }
+        self.unknown = true;
+    }
+}
+
+/// Returns the duration of a delay at a delay window, if the event reports one (`sim/src/run/delay_windows.rs`). Such
+/// a delay has no end event.
+fn held_us(what: &What) -> Option<u64> {
+    let What::Fault { what } = what else {
+        return None;
+    };
+    let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
+    let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
+    Some(ms.saturating_mul(1_000))
+}
+
+/// Returns the target of a fault without its intensity.
+fn target(description: &str) -> String {
+    description
+        .split(", bursts")
+        .next()
+        .unwrap_or(description)
+        .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Asserts whether the cluster is disturbed just after each event. Events are a second apart, and member 1 leads
+    /// from the start.
+    fn check(events: &[What], expected: &[bool]) {
+        let leads = What::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        };
+        let events = std::iter::once(&leads).chain(events);
+        let events = (0..).zip(events).map(|(second, what)| Event {
+            at_us: second * 1_000_000,
+            what: what.clone(),
+        });
+        let history = History {
+            header: crate::record::Header::default(),
+            events: events.collect(),
+        };
+        let disturbances = Disturbances::of(&history);
+        let actual: Vec<bool> = (1..)
+            .zip(expected)
+            .map(|(second, _)| {
+                let just_after = second * 1_000_000 + 1;
+                disturbances.last_disturbed_at(just_after) == just_after
+            })
+            .collect();
+        assert_eq!(actual, expected);
+    }
+
+    fn fault(what: &str) -> What {
+        What::Fault { what: what.into() }
+    }
+
+    #[test]
+    fn fault_disturbs_until_its_end_event() {
+        for (begins, ends) in [
+            ("kill n2", "restart n2"),
+            ("pause n2", "resume n2"),
+            ("disk of n2 stalls", "disk of n2 goes on"),
+            ("disk of n2 fails: sync, all", "disk of n2 mended"),
+            ("isolate n2", "rejoin n2"),
+            ("cut n1 <-> n2+n3", "join n1 <-> n2+n3"),
+            ("latency 5 to 9 ms", "latency as before"),
+            ("lose 0.5 of all messages", "loss as before"),
+            (
+                "slow n1 -> n2, bursts of 5 to 9 ms",
+                "as fast as before: n1 -> n2",
+            ),
+        ] {
+            check(&[fault(begins), fault(ends)], &[true, false]);
+        }
+    }
+
+    #[test]
+    fn fault_ends_only_with_its_own_end_event_or_a_heal() {
+        check(&[fault("clock of n2 runs 50 ppm fast")], &[false]);
+        let events = [
+            fault("kill n2"),
+            fault("restart n3"),
+            fault("heal"),
+            fault("something new"),
+            What::Healed,
+        ];
+        check(&events, &[true, true, false, true, false]);
+        let slow = "slow n1 -> n2, bursts of 5 to 9 ms";
+        check(
+            &[fault(slow), fault("heal"), What::Healed],
+            &[true, true, false],
+        );
+    }
+
+    #[test]
+    fn delay_window_disturbs_for_its_stated_duration() {
+        let held = fault("hold n2 in commit-to-publish for 1500 ms");
+        check(&[held, fault("heal"), fault("heal")], &[true, true, false]);
+    }
+
+    #[test]
+    fn cluster_without_a_leader_is_not_stable() {
+        let role = |member, leader| What::Role {
+            member,
+            term: 2,
+            leader,
+        };
+        let started = What::Started {
+            member: 2,
+            index: 0,
+        };
+        check(
+            &[role(1, false), role(2, true), started],
+            &[true, false, true],
+        );
+    }
+
+    #[test]
+    fn stable_periods_end_at_disturbances_and_at_the_end_of_the_history() {
+        let leads = What::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        };
+        let events = [(5, leads), (9, What::Healed), (20, fault("kill n1"))];
+        let events = events.map(|(at_us, what)| Event { at_us, what });
+        let disturbances = Disturbances::of(&History {
+            header: crate::record::Header::default(),
+            events: events.to_vec(),
+        });
+        assert!(disturbances.is_stable_between(10, 19));
+        assert!(!disturbances.is_stable_between(9, 19), "disturbed at 9");
+        assert!(!disturbances.is_stable_between(10, 20));
+        assert!(!disturbances.is_stable_between(10, 21), "beyond the end");
+        assert_eq!(disturbances.last_disturbed_at(12), 9);
+        assert_eq!(
+            disturbances.first_stable_for(1, 3),
+            Some(8),
+            "disturbed at 5"
+        );
+        assert_eq!(
+            disturbances.first_stable_for(6, 3),
+            Some(12),
+            "disturbed at 9"
+        );
+        assert_eq!(disturbances.first_stable_for(10, 9), Some(19));
+        assert_eq!(
+            disturbances.first_stable_for(10, 10),
+            None,
+            "disturbed at 20, and then it ends"
+        );
+    }
+}

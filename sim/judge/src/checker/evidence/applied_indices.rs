@@ -1,0 +1,95 @@
+//! Tracks each member's applied index over the course of a history.
+
+use super::run::{ClientCall, EventPosition};
+use crate::record::{Event, History, What};
+use std::collections::BTreeMap;
+
+/// Every member's applied index over time.
+#[derive(Debug, Default)]
+pub(crate) struct AppliedIndices {
+    /// For each member, the events that set its applied index, with the new index.
+    members: BTreeMap<u64, Vec<(EventPosition, u64)>>,
+}
+
+impl AppliedIndices {
+    /// Collects the applied indices from `history`.
+    pub(crate) fn of(history: &History) -> AppliedIndices {
+        let mut indices = AppliedIndices::default();
+        for (event, Event { at_us, what }) in history.events.iter().enumerate() {
+            let (member, index) = match what {
+                What::Applied(applied) => (applied.member, applied.index),
+                What::Installed(installed) => (installed.member, installed.index),
+                What::Started { member, index } => (*member, *index),
+                _ => continue,
+            };
+            let at_us = *at_us;
+            let position = EventPosition { event, at_us };
+            let steps = indices.members.entry(member).or_default();
+            steps.push((position, index));
+        }
+        indices
+    }
+
+    /// Returns the member's applied index just before `event`.
+    pub(crate) fn of_member(&self, member: u64, event: usize) -> u64 {
+        self.members
+            .get(&member)
+            .map_or(0, |steps| index_before(steps, event))
+    }
+
+    /// Returns the highest applied index of the call's member at any time during the call.
+    pub(crate) fn max_during(&self, call: &ClientCall<'_>) -> u64 {
+        let steps = self
+            .members
+            .get(&call.member)
+            .map_or(&[][..], Vec::as_slice);
+        let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
+        let first = steps.partition_point(|(at, _)| at.event < call.invoked.event);
+        let during = steps[first..].iter().take_while(|(at, _)| at.event < end);
+        during
+            .map(|(_, index)| *index)
+            .fold(index_before(steps, call.invoked.event), u64::max)
+    }
+
+    /// Returns the first event from `event` on at which the member reports an applied index of at least `index`.
+    pub(crate) fn first_reaching(
+        &self,
+        member: u64,
+        index: u64,
+        event: usize,
+    ) -> Option<EventPosition> {
+        let steps = self.members.get(&member)?;
+        let from = steps.partition_point(|(at, _)| at.event < event);
+        let mut later = steps[from..].iter();
+        let step = later.find(|(_, reached)| *reached >= index);
+        step.map(|(at, _)| *at)
+    }
+
+    /// Returns the member's last reported applied index and the event that reported it.
+    pub(crate) fn last(&self, member: u64) -> Option<(EventPosition, u64)> {
+        self.members.get(&member)?.last().copied()
+    }
+
+    /// Returns the first event at which any member had applied an index above `index`.
+    pub(crate) fn first_beyond(&self, index: u64) -> Option<EventPosition> {
+        let beyond = self.members.values().filter_map(|steps| {
+            let mut steps = steps.iter();
+            steps.find(|(_, reached)| *reached > index)
+        });
+        beyond.map(|(at, _)| *at).min()
+    }
+
+    /// Returns the highest applied index of any member just before `event`.
+    pub(crate) fn max_before(&self, event: usize) -> u64 {
+        let members = self
+            .members
+            .values()
+            .map(|steps| index_before(steps, event));
+        members.max().unwrap_or(0)
+    }
+}
+
+fn index_before(steps: &[(EventPosition, u64)], event: usize) -> u64 {
+    let after = steps.partition_point(|(at, _)| at.event < event);
+    steps[..after].last().map_or(0, |(_, index)| *index)
+}

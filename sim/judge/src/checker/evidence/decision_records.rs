@@ -1,0 +1,67 @@
+//! Checks that every successful call has a log entry or a view, and that no call is retried endlessly.
+
+use super::describe;
+use super::log::AgreedLog;
+use super::run::{ClientCall, RunCalls};
+use crate::checker::findings::Findings;
+use crate::record::Op;
+
+/// Maximum number of times that a member may decide one call in a view. Once is enough except for a login, which
+/// retries and gives up after this many rounds. More decisions indicate an endless retry loop.
+const DECISIONS_MAX: u64 = 8;
+
+/// Checks that each successful call has a log entry or a view, and that no call exceeds `DECISIONS_MAX`.
+pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut Findings) {
+    for call in run.calls.values() {
+        if call.decisions > DECISIONS_MAX {
+            let sentence = format!(
+                "{} was decided {} times in a view of n{}, which goes on looking for another answer",
+                describe::call(call),
+                call.decisions,
+                call.member
+            );
+            let detected_at = call.returned.map_or(call.invoked, |(end, _)| end);
+            findings.violation(detected_at.event, "P17", &sentence, vec![call.number]);
+        } else if call.is_ok() {
+            check_call(call, log, findings);
+        }
+    }
+}
+
+fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut Findings) {
+    let Some((end, _)) = call.returned else {
+        return;
+    };
+    let calls = vec![call.number];
+    match log.deciding_entry(call.number) {
+        Some(entry) if entry.first_applied > end => {
+            let sentence = format!(
+                "{} was answered at {}, before any member had applied it",
+                describe::call(call),
+                describe::time(end)
+            );
+            findings.violation(end.event, "LIN", &sentence, calls);
+        }
+        Some(_) => {} // The replay checks the response.
+        None if call.is_read() && call.served.is_some() => {}
+        // A health check reveals no state.
+        None if matches!(call.op, Op::Health { .. }) => {}
+        // The member's steps for a lock or an election are recorded as separate calls.
+        None if call.op.place().is_some() => {}
+        None if call.proposed => {
+            let sentence = format!(
+                "{} was acknowledged at {}, but no member ever applied it",
+                describe::call(call),
+                describe::time(end)
+            );
+            findings.violation(end.event, "P11", &sentence, calls);
+        }
+        None => {
+            let sentence = format!(
+                "nothing in the history says where {} was decided",
+                describe::call(call)
+            );
+            findings.undecided(end.event, sentence, calls);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Checks that every member makes progress after the faults are healed (P17). A running member that applies nothing
+//! while other members advance is stalled.
+
+use super::applied_indices::AppliedIndices;
+use super::describe;
+use super::log::AgreedLog;
+use super::run::{EventPosition, RunCalls};
+use crate::checker::findings::Findings;
+use crate::record::{Event, History, Op, What};
+use crate::words::seconds;
+use std::collections::BTreeSet;
+
+/// Time within which a member must apply entries that other members have applied, after the faults are healed. Every
+/// member must serve again within this time (`sim/src/run/liveness.rs`).
+const CATCH_UP_LIMIT_US: u64 = 7_000_000;
+
+/// Reports each member that is stalled when the history ends.
+pub(super) fn check(
+    history: &History,
+    run: &RunCalls<'_>,
+    log: &AgreedLog<'_>,
+    applied_indices: &AppliedIndices,
+    findings: &mut Findings,
+) {
+    let mut events = history.events.iter();
+    let (Some(healed), Some(end)) = (
+        events.find(|event| event.what == What::Healed),
+        history.events.last(),
+    ) else {
+        return;
+    };
+    if end.at_us.saturating_sub(healed.at_us) < CATCH_UP_LIMIT_US {
+        return;
+    }
+    let removed = removed(run, log);
+    for member in running_members(&history.events).difference(&removed) {
+        let Some((last, index)) = applied_indices.last(*member) else {
+            continue;
+        };
+        let Some(beyond) = applied_indices.first_beyond(index) else {
+            continue;
+        };
+        let since_us = last.at_us.max(beyond.at_us).max(healed.at_us);
+        if end.at_us.saturating_sub(since_us) < CATCH_UP_LIMIT_US {
+            continue;
+        }
+        let detected_at = EventPosition {
+            event: history.events.len() - 1,
+            at_us: end.at_us,
+        };
+        let sentence = format!(
+            "n{member} stands still: it is up and the faults were healed at {}, but at {} it had applied nothing behind index \
+             {index} since {}, and others had come to {}",
+            seconds(healed.at_us),
+            describe::time(detected_at),
+            describe::time(last),
+            applied_indices.max_before(detected_at.event)
+        );
+        findings.violation(detected_at.event, "P17", &sentence, Vec::new());
+    }
+}
+
+/// Returns the members that are running when the history ends.
+fn running_members(events: &[Event]) -> BTreeSet<u64> {
+    let mut running = BTreeSet::new();
+    for Event { what, .. } in events {
+        match what {
+            What::Started { member, .. } => {
+                running.insert(*member);
+            }
+            What::Fault { what } => running.retain(|member| !stops_member(what, *member)),
+            _ => {}
+        }
+    }
+    running
+}
+
+/// Whether a fault event means that `member` is down until its next start (`sim/src/run/cluster/`).
+fn stops_member(what: &str, member: u64) -> bool {
+    let name = format!("n{member}");
+    if what.strip_prefix("kill ") == Some(&name) {
+        return true;
+    }
+    let rest = what.strip_prefix(&name);
+    let ends = [" stopped ", " has left ", " is lost"];
+    rest.is_some_and(|rest| ends.iter().any(|end| rest.starts_with(end)))
+}
+
+/// Returns the members that were removed. The cluster no longer replicates to them.
+fn removed(run: &RunCalls<'_>, log: &AgreedLog<'_>) -> BTreeSet<u64> {
+    let accepted = log.entries().filter(|entry| entry.is_ok());
+    accepted
+        .filter_map(|entry| match run.call(entry.call?).op {
+            Op::MemberRemove { old } => Some(*old),
+            _ => None,
+        })
+        .collect()
+}

@@ -1,0 +1,120 @@
+//! Checks the expiry of JWTs.
+//!
+//! Each member uses its own clock, so a JWT may be valid on one member and expired on another. That is correct as long
+//! as each decision matches the member's clock at some time during the call. A JWT from a login must have the
+//! configured TTL on the clock of the member that signed it.
+
+use super::evidence::{ClientCall, EventPosition, RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::pass::{ReplayPass, TokenUse};
+use crate::record::{Op, Signed};
+
+/// Tolerance for clock readings. Members do not read the clock exactly at the recorded times, and the history has whole
+/// microseconds.
+const ROUNDING_US: i64 = 1_000;
+
+/// One second, which is the resolution of a JWT's expiry time.
+const SECOND_US: i64 = 1_000_000;
+
+/// Whether the call's JWT was expired on its member's clock at any time during the call.
+pub(super) fn may_be_expired(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> bool {
+    let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
+    let until_us = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
+    let (_, latest) = evidence
+        .clocks
+        .reading_range(call.member, call.invoked.at_us, until_us);
+    signed.is_some_and(|signed| latest.saturating_add(ROUNDING_US) >= signed.expires_us)
+}
+
+/// Checks the uses of JWTs, and the expiry time of each issued JWT, against the members' clocks.
+pub(super) fn check<'u>(
+    pass: &ReplayPass<'_>,
+    uses: impl Iterator<Item = &'u TokenUse>,
+    findings: &mut Findings,
+) {
+    let run = pass.evidence.run;
+    if run.signed.is_empty() {
+        return;
+    }
+    let expired_uses = uses.filter_map(|used| check_use(pass, *used));
+    let signed = run.signed.values();
+    let wrong_ttls = signed.filter_map(|signed| check_issued_ttl(pass.evidence, signed));
+    for violation in expired_uses.chain(wrong_ttls) {
+        findings.record(violation);
+    }
+}
+
+/// Returns a violation if a call was accepted although its JWT was expired throughout the call.
+fn check_use(
+    pass: &ReplayPass<'_>,
+    TokenUse { call, index }: TokenUse,
+) -> Option<PropertyViolation> {
+    let call = pass.evidence.run.call(call);
+    let signed = pass.evidence.run.signed.get(&call.token?)?;
+    let entry = pass.evidence.log.deciding_entry(call.number);
+    let detected_at = entry.map(|entry| entry.first_applied);
+    let detected_at = detected_at.or(call.returned.map(|(end, _)| end))?;
+    let sent_us = call.invoked.at_us;
+    let clocks = &pass.evidence.clocks;
+    let (earliest, _) = clocks.reading_range(call.member, sent_us, detected_at.at_us.max(sent_us));
+    if earliest < signed.expires_us.saturating_add(ROUNDING_US) {
+        return None;
+    }
+    let expired_ms = earliest.saturating_sub(signed.expires_us) / 1_000;
+    let sentence = format!(
+        "{} was allowed at index {index}, although the time of its token, that of call {}, had been over for {expired_ms} ms \
+         on the clock of n{}",
+        describe::call(call),
+        signed.call,
+        call.member
+    );
+    Some(violation_at(
+        detected_at,
+        "P17",
+        sentence,
+        vec![call.number, signed.call],
+    ))
+}
+
+/// Returns a violation if a login issued a JWT that expires earlier or later than the configured TTL allows.
+fn check_issued_ttl(evidence: &RunEvidence<'_>, signed: &Signed) -> Option<PropertyViolation> {
+    let login = evidence.run.call(signed.call);
+    let (end, _) = login.returned?;
+    let rules = evidence.history.header.signed.as_ref();
+    let rules = rules.filter(|_| matches!(login.op, Op::Login { .. }))?;
+    let ttl_us = i64::try_from(rules.ttl_s).unwrap_or(i64::MAX);
+    let ttl_us = ttl_us.saturating_mul(SECOND_US);
+    let (earliest, latest) =
+        evidence
+            .clocks
+            .reading_range(login.member, login.invoked.at_us, end.at_us);
+    let least = earliest.saturating_add(ttl_us) - SECOND_US - ROUNDING_US;
+    let most = latest.saturating_add(ttl_us).saturating_add(ROUNDING_US);
+    let property = match signed.expires_us {
+        at if at < least => "P7",
+        at if at > most => "P17",
+        _ => return None,
+    };
+    let valid_ms = signed.expires_us.saturating_sub(latest) / 1_000;
+    let sentence = format!(
+        "{} gave a token that lives for {valid_ms} ms on the clock of n{}, and tokens live for {} s",
+        describe::call(login),
+        login.member,
+        rules.ttl_s
+    );
+    Some(violation_at(end, property, sentence, vec![login.number]))
+}
+
+fn violation_at(
+    detected_at: EventPosition,
+    property: &'static str,
+    sentence: String,
+    calls: Vec<u64>,
+) -> PropertyViolation {
+    PropertyViolation {
+        event: detected_at.event,
+        property,
+        sentence,
+        calls,
+    }
+}

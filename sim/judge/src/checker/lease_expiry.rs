@@ -1,0 +1,226 @@
+//! Checks when leases expire.
+//!
+//! A lease must not expire before its TTL has passed on the leader's clock since its last renewal. In a stable cluster,
+//! it must not outlive its TTL either (P17). A leader change or a restart may reset the timer. A lease must not expire
+//! if a renewal was sent in time to a stable cluster (P21).
+
+use super::disturbances::{Disturbances, SLACK_US};
+use super::evidence::{AgreedEntry, ClientCall, EventPosition, RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::pass::ReplayPass;
+use super::token_lifetimes::{ROUNDING_US, drift_bounds};
+use crate::record::{Op, Outcome, TokenRules};
+use std::collections::BTreeMap;
+
+/// TTL in seconds above which a lease's remaining time may be checkpointed in the log, rounded to whole seconds.
+const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
+
+const SECOND_US: u64 = 1_000_000;
+
+/// Time before a lease's expiry by which a renewal must be sent to count as in time. etcd's clients renew a 5 s lease
+/// earlier than that.
+const RENEWAL_LEAD_US: u64 = 3_000_000;
+
+/// Checks the timing of lease expiries in the replayed part of the log.
+pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
+    let RunEvidence {
+        history, run, log, ..
+    } = pass.evidence;
+    let mut tracker = LeaseTracker {
+        disturbances: Disturbances::of(history),
+        rules: pass.evidence.token_rules(),
+        leases: BTreeMap::new(),
+        violations: Vec::new(),
+    };
+    let entries = log.entries().filter(|entry| entry.is_ok());
+    for entry in entries.take_while(|entry| entry.applied.index < pass.stop_index) {
+        match entry.call {
+            Some(call) => tracker.apply_call(entry, run.call(call)),
+            None => tracker.apply_expiry(entry, pass.evidence),
+        }
+    }
+    // Check the remaining leases only after a complete replay. An entry that was not replayed may have removed them.
+    if pass.stop_index > log.end {
+        let end = EventPosition {
+            event: history.events.len(),
+            at_us: history.events.last().map_or(0, |event| event.at_us),
+        };
+        for lease in std::mem::take(&mut tracker.leases).into_values() {
+            tracker.check_not_overdue(&lease, end);
+        }
+    }
+    for violation in tracker.violations {
+        findings.record(violation);
+    }
+}
+
+/// A live lease and its last renewal.
+struct TrackedLease<'r, 'h> {
+    /// The LeaseGrant call that created the lease.
+    granted: &'r ClientCall<'h>,
+    /// Lower bound of the TTL, in seconds.
+    ttl: i64,
+    /// Whether a response confirmed the TTL. A member may grant more than was requested.
+    is_ttl_confirmed: bool,
+    /// Log index of the last renewal or of the grant. `renewed` is the time at which that entry was first applied.
+    renewed_index: u64,
+    renewed: EventPosition,
+}
+
+impl TrackedLease<'_, '_> {
+    /// Returns the shortest and longest time that the lease may live without a renewal, in microseconds.
+    fn lifetime_bounds(&self, rules: TokenRules) -> (u64, u64) {
+        let own_us = u128::from(self.ttl.unsigned_abs()) * u128::from(SECOND_US);
+        let (least, most) = drift_bounds(own_us, rules);
+        let rounding = if self.ttl > CHECKPOINT_MIN_TTL_SECS {
+            SECOND_US
+        } else {
+            ROUNDING_US
+        };
+        (least.saturating_sub(rounding), most)
+    }
+}
+
+/// Tracks live leases through the log and collects violations of their TTLs.
+struct LeaseTracker<'r, 'h> {
+    disturbances: Disturbances,
+    rules: TokenRules,
+    leases: BTreeMap<i64, TrackedLease<'r, 'h>>,
+    violations: Vec<PropertyViolation>,
+}
+
+impl<'r, 'h> LeaseTracker<'r, 'h> {
+    /// Applies a client's grant, renewal or revocation of a lease.
+    fn apply_call(&mut self, entry: &AgreedEntry<'_>, call: &'r ClientCall<'h>) {
+        let (renewed_index, renewed) = (entry.applied.index, entry.first_applied);
+        match call.op {
+            Op::LeaseGrant { lease, ttl } => {
+                let granted_ttl = match call.returned {
+                    Some((_, Outcome::Ok(reply))) => reply.ttl,
+                    _ => None,
+                };
+                let granted = TrackedLease {
+                    granted: call,
+                    ttl: granted_ttl.unwrap_or(*ttl),
+                    is_ttl_confirmed: granted_ttl.is_some(),
+                    renewed_index,
+                    renewed,
+                };
+                self.leases.insert(*lease, granted);
+            }
+            Op::LeaseKeepAlive { lease } => {
+                if let Some(before) = self.leases.remove(lease) {
+                    self.check_not_overdue(&before, renewed);
+                    let lease_now = TrackedLease {
+                        renewed_index,
+                        renewed,
+                        ..before
+                    };
+                    self.leases.insert(*lease, lease_now);
+                }
+            }
+            Op::LeaseRevoke { lease } => {
+                self.leases.remove(lease);
+            }
+            _ => {}
+        }
+    }
+
+    /// Applies a `lease-expire` entry and checks its timing. The entry has no effect if the lease was renewed after it
+    /// was proposed.
+    fn apply_expiry(&mut self, entry: &AgreedEntry<'_>, evidence: &RunEvidence<'_>) {
+        let Some(note) = entry.applied.lease.as_deref() else {
+            return;
+        };
+        let is_due = |lease: &TrackedLease<'_, '_>| lease.renewed_index == note.renewed_index;
+        if !self.leases.get(&note.lease).is_some_and(is_due) {
+            return;
+        }
+        let Some(lease) = self.leases.remove(&note.lease) else {
+            return;
+        };
+        self.check_not_overdue(&lease, entry.first_applied);
+        self.check_pending_renewals(note.lease, &lease, entry, evidence);
+        let (least_us, _) = lease.lifetime_bounds(self.rules);
+        let lived_us = entry
+            .first_applied
+            .at_us
+            .saturating_sub(lease.renewed.at_us);
+        if lived_us < least_us {
+            let problem = format!(
+                "was ended for its age at index {}, {} ms after its last renewal",
+                entry.applied.index,
+                lived_us / 1000
+            );
+            self.report(&lease, entry.first_applied, &problem);
+        }
+    }
+
+    /// Reports a lease that expired while a renewal that was sent in time was still pending.
+    fn check_pending_renewals(
+        &mut self,
+        id: i64,
+        lease: &TrackedLease<'_, '_>,
+        expiry: &AgreedEntry<'_>,
+        evidence: &RunEvidence<'_>,
+    ) {
+        let was_in_time = |call: &&ClientCall<'_>| {
+            let due_us = call.invoked.at_us.saturating_add(RENEWAL_LEAD_US);
+            let decided = evidence.log.deciding_entry(call.number);
+            *call.op == Op::LeaseKeepAlive { lease: id }
+                && call.invoked > lease.renewed
+                && due_us <= expiry.first_applied.at_us
+                && call.returned.is_none_or(|(end, _)| end.at_us >= due_us)
+                && decided.is_none_or(|entry| entry.applied.index > expiry.applied.index)
+                && self
+                    .disturbances
+                    .is_stable_between(call.invoked.at_us, expiry.first_applied.at_us)
+        };
+        let Some(renewal) = evidence.run.calls.values().find(was_in_time) else {
+            return;
+        };
+        self.violations.push(PropertyViolation {
+            event: expiry.first_applied.event,
+            property: "P21",
+            sentence: format!(
+                "lease {id} expired at index {}, although {} had been sent {} ms earlier and nothing had disturbed the cluster",
+                expiry.applied.index,
+                describe::call(renewal),
+                expiry.first_applied.at_us.saturating_sub(renewal.invoked.at_us) / 1000
+            ),
+            calls: vec![renewal.number, lease.granted.number],
+        });
+    }
+
+    /// Reports a lease that still existed at `until` although it should have expired.
+    fn check_not_overdue(&mut self, lease: &TrackedLease<'_, '_>, until: EventPosition) {
+        let (_, most_us) = lease.lifetime_bounds(self.rules);
+        let length_us = most_us.saturating_add(SLACK_US);
+        let due_us = self
+            .disturbances
+            .first_stable_for(lease.renewed.at_us, length_us);
+        if lease.is_ttl_confirmed && due_us.is_some_and(|due_us| due_us < until.at_us) {
+            let problem = format!(
+                "was still there at {}, although nobody had renewed it since {} and nothing had disturbed the cluster \
+                 for {} ms",
+                describe::time(until),
+                describe::time(lease.renewed),
+                length_us / 1000
+            );
+            self.report(lease, until, &problem);
+        }
+    }
+
+    fn report(&mut self, lease: &TrackedLease<'_, '_>, detected_at: EventPosition, problem: &str) {
+        let granted = describe::call(lease.granted);
+        self.violations.push(PropertyViolation {
+            event: detected_at.event,
+            property: "P17",
+            sentence: format!(
+                "the lease of {granted} {problem}; it was granted for {} s",
+                lease.ttl
+            ),
+            calls: vec![lease.granted.number],
+        });
+    }
+}

@@ -1,0 +1,236 @@
+//! Checks rejected calls whose log position is unknown or cannot be trusted.
+//!
+//! Some state in the call's index window must justify the error. A restart, a lagging member or a snapshot is no
+//! justification.
+
+use super::evidence::{ClientCall, RunEvidence, describe};
+use super::findings::Findings;
+use super::jwt_expiry;
+use super::pass::ReplayPass;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::inconclusive_errors::is_inconclusive;
+use crate::model::Refusal;
+use crate::record::{Op, Outcome};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// Checks that each rejection without a trusted log position is justified by some state in the call's index window.
+#[derive(Default)]
+pub(super) struct RejectionChecker {
+    refusals: BTreeMap<u64, Refusal>,
+    /// Calls by the first index of their window.
+    opening: BTreeMap<u64, Vec<u64>>,
+    /// Calls by the last index of their window.
+    closing: BTreeMap<u64, Vec<u64>>,
+    /// Rejected calls whose window is open and that no state has justified yet.
+    unjustified: BTreeMap<u64, Refusal>,
+    /// Auth generation and number of invalidated tokens when the pending rejections were last checked.
+    last_checked: (u64, u64),
+}
+
+impl RejectionChecker {
+    /// Collects the rejected calls. An error text that the model does not know is reported as undecided.
+    pub(super) fn of(evidence: &RunEvidence<'_>, findings: &mut Findings) -> RejectionChecker {
+        let mut checker = RejectionChecker::default();
+        for call in evidence.run.calls.values() {
+            let Some((end, Outcome::Refused { code, message })) = call.known_outcome() else {
+                continue;
+            };
+            if evidence.log.deciding_entry(call.number).is_some()
+                || is_inconclusive(call.op, code, message)
+            {
+                continue;
+            }
+            let Some(refusal) = Refusal::from_message(message) else {
+                let sentence = format!(
+                    "{} was refused with `{}`, which the model does not know",
+                    describe::call(call),
+                    message.escape_debug()
+                );
+                findings.undecided(end.event, sentence, vec![call.number]);
+                continue;
+            };
+            let is_login = matches!(call.op, Op::Login { .. });
+            if refusal == Refusal::InvalidToken && jwt_expiry::may_be_expired(evidence, call) {
+                continue;
+            }
+            if refusal == Refusal::OldRevision && !call.has_jwt {
+                let sentence = format!(
+                    "{} was refused with `{}`, which no change of anybody's makes right with a simple token",
+                    describe::call(call),
+                    refusal.text()
+                );
+                findings.violation(end.event, "P18", &sentence, vec![call.number]);
+                continue;
+            }
+            let trusts_view = refusal != Refusal::InvalidToken;
+            if call.served.is_some() && trusts_view && !is_login {
+                continue; // The check of view reads covers it at that index.
+            }
+            let window = evidence.bounds.window(call.number);
+            // A serializable read may use a stale state. An invalid-token error may not: lag does not justify it.
+            let low = if call.is_serializable() && trusts_view {
+                window.local_low.max(window.floor)
+            } else {
+                window.low
+            };
+            checker.refusals.insert(call.number, refusal);
+            checker.opening.entry(low).or_default().push(call.number);
+            checker
+                .closing
+                .entry(window.high.max(low))
+                .or_default()
+                .push(call.number);
+        }
+        checker
+    }
+
+    /// Opens, checks and closes the windows at `indices`. The model holds the state at the last of these indices.
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &ReplayPass<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut Findings,
+    ) {
+        let generation = pass.model.accounts().generation();
+        let mut to_try: BTreeSet<u64> = BTreeSet::new();
+        for call in self
+            .opening
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let refusal = self.refusals[call];
+            self.unjustified.insert(*call, refusal);
+            to_try.insert(*call);
+        }
+        // Only an auth change or an invalidated token can justify an error that the previous state did not.
+        let now = (generation, pass.model.invalidated_tokens());
+        if now != self.last_checked {
+            self.last_checked = now;
+            to_try.extend(self.unjustified.keys());
+        }
+        // Lock and election calls are the exception. They fail for any reason that fails a write, such as an expired
+        // lease.
+        let writes = |call: &&u64| pass.evidence.run.call(**call).op.place().is_some();
+        to_try.extend(self.unjustified.keys().filter(writes));
+        for call in to_try {
+            if is_justified(pass, pass.evidence.run.call(call), self.unjustified[&call]) {
+                self.unjustified.remove(&call);
+            }
+        }
+        for call in self.closing.range(indices).flat_map(|(_, calls)| calls) {
+            if let Some(refusal) = self.unjustified.remove(call) {
+                report(pass, pass.evidence.run.call(*call), refusal, findings);
+            }
+        }
+    }
+}
+
+/// Whether the current model state justifies `refusal`.
+fn is_justified(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
+    let model = &pass.model;
+    if let Op::Login { user, password } = call.op {
+        return match refusal {
+            Refusal::AuthFailed => !model.accounts().is_password(user, password),
+            Refusal::NotEnabled => !model.accounts().is_enabled(),
+            // This error is returned only if the password is correct.
+            Refusal::VerifyOnly => {
+                let signed = pass.evidence.history.header.signed.as_ref();
+                signed.is_some_and(|signed| signed.verify_only.contains(&call.member))
+                    && model.accounts().is_password(user, password)
+            }
+            _ => false,
+        };
+    }
+    match refusal {
+        // The token has been invalidated, which is permanent, or was never issued.
+        Refusal::InvalidToken => call.token.is_some_and(|login| !model.is_token_valid(login)),
+        // A lock waiter whose user is deleted loses the permission. The token's validity matters only for new calls.
+        Refusal::PermissionDenied if call.op.place().is_some() && is_user_deleted(pass, call) => {
+            true
+        }
+        // A token is ignored while auth is disabled, so its holder waits as an anonymous caller.
+        Refusal::UserEmpty
+            if call.op.place().is_some()
+                && call.token.is_some_and(|login| !model.is_token_valid(login)) =>
+        {
+            model.accounts().is_enabled()
+        }
+        refusal => {
+            let refuses = |caller| model.decide(caller, call.op) == Err(refusal);
+            refuses(call.caller()) || call.op.place().is_some() && refuses(call.caller().waiting())
+        }
+    }
+}
+
+/// Whether the user named by the call's credential does not exist.
+fn is_user_deleted(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
+    let user = pass.evidence.run.user_of(call);
+    !user.is_empty() && pass.model.accounts().user(user).is_none()
+}
+
+/// Explains why a token should have been accepted. Usually the member was lagging and did not wait for the login entry.
+fn describe_valid_token(pass: &ReplayPass<'_>, call: &ClientCall<'_>, login: u64) -> String {
+    let valid = format!("the token of login {login} was good all the time");
+    let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
+        return valid;
+    };
+    let applied = pass
+        .evidence
+        .applied_indices
+        .of_member(call.member, end.event);
+    let seen = call.served.map_or(applied, |served| served.index);
+    if seen >= token.index {
+        return valid;
+    }
+    let (member, issued) = (call.member, token.index);
+    format!(
+        "{valid}: n{member} had applied the log up to index {seen}, and the token was issued at index {issued}"
+    )
+}
+
+fn report(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal, findings: &mut Findings) {
+    let Some((end, _)) = call.known_outcome() else {
+        return;
+    };
+    let kind = match refusal {
+        Refusal::InvalidToken if call.token.is_some() => ViolationKind::RejectedToken,
+        _ => ViolationKind::Refused,
+    };
+    let text = describe::headline_with_call(pass.evidence.run, call, kind);
+    let (property, sentence) = match (call.op, refusal) {
+        (Op::Login { user, password }, Refusal::AuthFailed) => {
+            let sentence = format!(
+                "{text} was refused as wrong, although `{password}` was {user}'s password from before it was sent \
+                 until after it was answered"
+            );
+            ("P5", sentence)
+        }
+        (Op::Login { .. }, Refusal::NotEnabled) => (
+            "P5",
+            format!("{text} was refused as if auth were off, but auth was on all the time"),
+        ),
+        (_, Refusal::InvalidToken) => {
+            let token = match call.token {
+                Some(login) => describe_valid_token(pass, call, login),
+                None => "no token was presented".to_owned(),
+            };
+            (
+                "P7",
+                format!("{text} was refused with an invalid token, although {token}"),
+            )
+        }
+        (_, refusal) => {
+            let property = match refusal {
+                Refusal::PermissionDenied | Refusal::UserEmpty => "P3",
+                _ => "P1",
+            };
+            let why = refusal.text();
+            (
+                property,
+                format!("{text} was refused with `{why}`, which was wrong all the time"),
+            )
+        }
+    };
+    findings.violation(end.event, property, &sentence, vec![call.number]);
+}

@@ -1,0 +1,86 @@
+//! Replays the entries that the cluster proposes without a call: token refreshes and expiries, lease expiries and
+//! automatic compactions.
+
+use super::step::{ModelDivergence, ReplayResult};
+use crate::checker::evidence::{AgreedEntry, INTERNAL_KINDS};
+use crate::checker::findings::Findings;
+use crate::checker::pass::ReplayPass;
+use crate::checker::token_lifetimes;
+use crate::model::Refusal;
+use crate::record::Op;
+
+/// Applies an internal entry to the model and checks its decision.
+pub(super) fn apply(
+    pass: &mut ReplayPass<'_>,
+    findings: &mut Findings,
+    entry: &AgreedEntry<'_>,
+) -> ReplayResult {
+    let applied = entry.applied;
+    let (kind, index) = (applied.kind.as_str(), applied.index);
+    if !INTERNAL_KINDS.contains(&kind) {
+        return Ok(()); // An entry of raft itself.
+    }
+    if kind == "auto-compact"
+        && Refusal::from_message(&applied.decision) == Some(Refusal::Compacted)
+    {
+        return compact(pass, findings, entry, Err(Refusal::Compacted));
+    }
+    if applied.decision != "ok" {
+        let sentence = format!(
+            "the `{kind}` entry at index {index} was decided as `{}`, which the model does not know",
+            applied.decision.escape_debug()
+        );
+        findings.undecided(entry.first_applied.event, sentence, Vec::new());
+        return Err(ModelDivergence);
+    }
+    match (kind, &applied.lease) {
+        ("token-refresh", _) => pass.model.refresh(index, &applied.tokens),
+        ("token-expire", _) => {
+            for login in pass.model.expire(index, &applied.tokens) {
+                if let Some(violation) = token_lifetimes::expired_early(pass, entry, login) {
+                    findings.record(violation);
+                }
+            }
+        }
+        ("lease-expire", Some(lease)) => pass.model.expire_lease(lease),
+        ("lease-expire", None) => {
+            let sentence = format!("the `{kind}` entry at index {index} names no lease");
+            findings.undecided(entry.first_applied.event, sentence, Vec::new());
+            return Err(ModelDivergence);
+        }
+        ("auto-compact", _) => return compact(pass, findings, entry, Ok(())),
+        // Lease checkpoints affect only the time of an expiry, and the other kinds do not affect the model.
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Checks the `reported` decision of an automatic compaction and applies it. The retention check verifies its timing
+/// later.
+fn compact(
+    pass: &mut ReplayPass<'_>,
+    findings: &mut Findings,
+    entry: &AgreedEntry<'_>,
+    reported: Result<(), Refusal>,
+) -> ReplayResult {
+    let (index, revision) = (entry.applied.index, i64::from(entry.applied.compacted));
+    let op = Op::Compact { revision };
+    let expected = pass.model.check(&op);
+    if expected != reported {
+        let words = |decision: Result<(), Refusal>| match decision {
+            Ok(()) => "carried out".to_owned(),
+            Err(refusal) => format!("refused with `{}`", refusal.text()),
+        };
+        let sentence = format!(
+            "the cluster's own compaction below revision {revision} at index {index} was {}, but it should have been {}",
+            words(reported),
+            words(expected)
+        );
+        findings.violation(entry.first_applied.event, "P1", &sentence, Vec::new());
+        return Err(ModelDivergence);
+    }
+    if expected.is_ok() {
+        pass.model.perform(index, &op);
+    }
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! Rechecks serializable reads that do not match the index which their member reported (P4).
+//!
+//! The response must match one index that the member had applied, and that index must not be below any that the member
+//! had served before. The reported index is only a hint. If another permitted index matches, the hint was wrong and the
+//! verdict is `Undecided`. If none matches, the read is a violation.
+
+use super::attribution::responses::matches_expected;
+use super::evidence::{RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::replay::replay;
+use std::collections::BTreeMap;
+
+/// Inclusive range of log indices that a serializable read may have been served from.
+#[derive(Clone, Copy, Debug, Default)]
+struct CandidateIndices {
+    /// Highest index that the member had served before the call was sent, or had on disk when it started.
+    low: u64,
+    /// Highest index that the member had applied when the call returned.
+    high: u64,
+}
+
+/// Searches for another index that explains each mismatched serializable read, and reports the result.
+pub(super) fn recheck(
+    evidence: &RunEvidence<'_>,
+    mismatches: BTreeMap<u64, PropertyViolation>,
+    findings: &mut Findings,
+) {
+    if mismatches.is_empty() {
+        return;
+    }
+    let ranges = ranges(evidence, &mismatches);
+    let (found, next) = find_matching_indices(evidence, &ranges);
+    for (number, violation) in mismatches {
+        let call = evidence.run.call(number);
+        let range = ranges.get(&number).copied().unwrap_or_default();
+        let hint = call.served.map_or(0, |served| served.index);
+        let calls = vec![number];
+        if let Some(index) = found.get(&number) {
+            let sentence = format!(
+                "{} has the answer of index {index}, which its member may give, but the member named index {hint}",
+                describe::call(call)
+            );
+            findings.undecided(violation.event, sentence, calls);
+        } else if range.high >= next {
+            let sentence = format!(
+                "{} may have been answered from any index up to {}, but what the log says ends before {next}",
+                describe::call(call),
+                range.high
+            );
+            findings.undecided(violation.event, sentence, calls);
+        } else {
+            findings.record(violation);
+        }
+    }
+}
+
+/// Returns the candidate indices of each mismatched read.
+fn ranges(
+    evidence: &RunEvidence<'_>,
+    mismatches: &BTreeMap<u64, PropertyViolation>,
+) -> BTreeMap<u64, CandidateIndices> {
+    let range = |number: &u64| {
+        let call = evidence.run.call(*number);
+        let stored = call.served.map_or(0, |served| served.start_index);
+        let low = evidence.bounds.window(*number).floor.max(stored);
+        let high = evidence.applied_indices.max_during(call).max(low);
+        (*number, CandidateIndices { low, high })
+    };
+    mismatches.keys().map(range).collect()
+}
+
+/// Replays the log again. Returns the first matching index for each call, and the first index that was not replayed.
+fn find_matching_indices(
+    evidence: &RunEvidence<'_>,
+    ranges: &BTreeMap<u64, CandidateIndices>,
+) -> (BTreeMap<u64, u64>, u64) {
+    // The first replay has already reported any problem with the log.
+    let mut discarded = Findings::default();
+    let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    for (call, range) in ranges {
+        opening.entry(range.low).or_default().push(*call);
+    }
+    let mut open: Vec<u64> = Vec::new();
+    let mut found = BTreeMap::new();
+    let second_pass = replay(evidence, &mut discarded, |pass, indices, _| {
+        let (first, index) = (*indices.start(), *indices.end());
+        open.extend(opening.range(first..=index).flat_map(|(_, calls)| calls));
+        open.retain(|number| {
+            let call = evidence.run.call(*number);
+            if matches_expected(call, &pass.model.read(call.caller(), call.op)) {
+                found.insert(*number, index);
+                return false;
+            }
+            index < ranges[number].high
+        });
+    });
+    (found, second_pass.stop_index)
+}

@@ -1,0 +1,342 @@
+//! Tests of histories that contain only the clients' calls, and of the client-only check's comments on complete
+//! histories.
+
+use super::script::*;
+use super::{assert_passes, assert_undecided, assert_violates};
+use crate::judgement::verdict_of;
+use crate::model::Refusal;
+use crate::record::{Event, GrantKind, History, Op, Outcome, Reply, What};
+use crate::verdict::VerdictKind;
+
+/// Returns `history` without the members' records.
+fn seen_by_clients(history: &History) -> History {
+    let is_seen = |event: &&Event| {
+        matches!(
+            event.what,
+            What::Invoke { .. } | What::Return { .. } | What::Fault { .. } | What::Healed
+        )
+    };
+    History {
+        header: history.header.clone(),
+        events: history.events.iter().filter(is_seen).cloned().collect(),
+    }
+}
+
+/// Returns the script's history without the members' records.
+fn client_history(script: HistoryScript) -> History {
+    seen_by_clients(&script.history())
+}
+
+/// Asserts that the verdict's explanation contains all of `words`.
+#[track_caller]
+fn assert_explains(history: &History, words: &[&str]) {
+    let verdict = verdict_of(history);
+    let text = verdict.explanation.join("\n");
+    for word in words {
+        assert!(text.contains(word), "`{word}` is not in:\n{text}");
+    }
+}
+
+#[test]
+fn correct_history_passes_without_member_records() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    script.execute("alice", 2, Some(alice), put("/app/x", "2"));
+    let index = script.index();
+    script.read_at("root", 3, Some(root), get("/app/x"), index);
+    assert_passes(&client_history(script));
+}
+
+#[test]
+fn token_accepted_after_a_password_change_violates_p6() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
+    let write = script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
+    let history = client_history(script);
+    assert_violates(
+        &history,
+        "P6",
+        &[alice, change, write],
+        &["no order of the calls", "invalid auth token", "[P6]"],
+    );
+    assert_explains(
+        &history,
+        &[
+            "no order explains the answers of these 3 calls; without any one of them, there is one",
+            "change-password alice",
+            "alice has password `new`",
+            "no place for call",
+        ],
+    );
+}
+
+#[test]
+fn write_allowed_after_a_revocation_violates_p2() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let revoke = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    let write = script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
+    let verdict = verdict_of(&client_history(script));
+    assert_eq!(verdict.kind, VerdictKind::Violation);
+    assert_eq!(verdict.property.as_deref(), Some("P2"), "{verdict:?}");
+    assert!(verdict.calls.contains(&revoke), "{verdict:?}");
+    assert!(verdict.calls.contains(&write), "{verdict:?}");
+}
+
+#[test]
+fn write_denied_despite_a_permission_violates_p3() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let write = script.force_deny(
+        "alice",
+        Some(alice),
+        put("/app/x", "2"),
+        Refusal::PermissionDenied,
+    );
+    let verdict = verdict_of(&client_history(script));
+    assert_eq!(verdict.property.as_deref(), Some("P3"), "{verdict:?}");
+    assert!(verdict.calls.contains(&write), "{verdict:?}");
+}
+
+#[test]
+fn valid_token_rejected_as_invalid_violates_p7() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    script.force_deny(
+        "alice",
+        Some(alice),
+        put("/app/x", "2"),
+        Refusal::InvalidToken,
+    );
+    let verdict = verdict_of(&client_history(script));
+    assert_eq!(verdict.property.as_deref(), Some("P7"), "{verdict:?}");
+}
+
+#[test]
+fn token_may_be_rejected_only_if_it_can_have_expired_or_been_evicted() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    script.force_deny(
+        "alice",
+        Some(alice),
+        put("/app/x", "2"),
+        Refusal::InvalidToken,
+    );
+    let mut history = client_history(script);
+    history.header.tokens.ttl_ms = 1;
+    assert_passes(&history);
+    history.header.tokens.ttl_ms = 300_000;
+    history.header.tokens.per_user_max = 1;
+    assert_eq!(
+        verdict_of(&history).kind,
+        VerdictKind::Violation,
+        "it is alone"
+    );
+}
+
+#[test]
+fn login_must_match_the_password_at_some_time_during_the_call() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let login_call = script.invoke("alice", 2, None, login("alice", "old"));
+    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    script.respond(login_call, Err(Refusal::AuthFailed));
+    assert_passes(&client_history(script));
+
+    let (mut script, root) = HistoryScript::with_auth();
+    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    script.log_in("alice", 2, "alice", "old");
+    let verdict = verdict_of(&client_history(script));
+    assert_eq!(verdict.property.as_deref(), Some("P5"), "{verdict:?}");
+}
+
+#[test]
+fn stale_read_and_never_written_value_violate_linearizability() {
+    let mut script = HistoryScript::new();
+    let first = script.execute("a", 1, None, put("x", "1"));
+    let before = script.index();
+    let second = script.execute("a", 1, None, put("x", "2"));
+    let read = script.read_at("b", 2, None, get("x"), before);
+    let history = client_history(script);
+    assert_violates(&history, "LIN", &[second, read], &["had ended before"]);
+    assert!(first < second);
+
+    let mut history = history;
+    for event in &mut history.events {
+        if let What::Return { call, outcome } = &mut event.what
+            && *call == read
+        {
+            let mut reply = Reply {
+                revision: 3,
+                count: 1,
+                ..Reply::default()
+            };
+            reply.kvs.push(crate::record::Pair {
+                key: "x".into(),
+                value: "3".into(),
+                create_revision: 2,
+                mod_revision: 3,
+                version: 2,
+            });
+            *outcome = Outcome::Ok(Box::new(reply));
+        }
+    }
+    assert_violates(&history, "LIN", &[read], &["no call can have written"]);
+}
+
+#[test]
+fn write_with_unknown_outcome_may_or_may_not_take_effect() {
+    for happens in [false, true] {
+        let mut script = HistoryScript::new();
+        let lost = script.invoke("a", 1, None, put("x", "1"));
+        if happens {
+            let request = script.propose(lost);
+            script.commit(request).unwrap();
+        }
+        script.time_out(lost);
+        let index = script.index();
+        script.read_at("b", 2, None, get("x"), index);
+        assert_passes(&client_history(script));
+    }
+}
+
+/// The explanation shows the state after all calls, not only after those in the counterexample.
+#[test]
+fn explanation_shows_the_state_of_the_full_history() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let login = script.log_in("b", 1, "alice", "old");
+    script.execute("b", 1, Some(login), put("/app/x", "1"));
+    let call = script.invoke("b", 1, Some(login), put("/app/x", "2"));
+    script.respond(call, Err(Refusal::PermissionDenied));
+    let history = client_history(script);
+    let verdict = verdict_of(&history);
+    assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
+    assert!(
+        verdict.sentence.contains("should have been allowed"),
+        "{verdict:#?}"
+    );
+    let text = verdict.explanation.join("\n");
+    assert!(
+        text.contains("alice has password `old` and the roles [app]"),
+        "{text}"
+    );
+}
+
+#[test]
+fn serializable_read_may_be_stale_but_an_impossible_one_is_undecided() {
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
+    let before = script.index();
+    script.execute("a", 1, None, put("x", "2"));
+    script.read_at("b", 2, None, local_get("x"), before);
+    assert_passes(&client_history(script));
+
+    // A member has applied every write that it acknowledged, so it serves no older state unless it restarts.
+    let mut script = HistoryScript::new();
+    script.execute("a", 2, None, put("x", "1"));
+    let before = script.index();
+    script.execute("a", 2, None, put("x", "2"));
+    script.read_at("b", 2, None, local_get("x"), before);
+    assert_undecided(&client_history(script), "shows no state");
+
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
+    let read = script.invoke("b", 2, None, local_get("x"));
+    let pair = script.model().keys().pair("x").cloned().unwrap();
+    script.respond(
+        read,
+        Ok(Reply {
+            revision: 7,
+            kvs: vec![pair],
+            count: 1,
+            ..Reply::default()
+        }),
+    );
+    assert_undecided(&client_history(script), "shows no state");
+}
+
+/// Two auth changes are concurrent. Only the reads on a lagging follower reveal which came first.
+#[test]
+fn serializable_reads_reveal_the_order_of_concurrent_changes() {
+    for (is_grant_first, keys) in [(false, ["/app/x", "b"]), (true, ["b", "/app/x"])] {
+        let (mut script, root) = HistoryScript::with_auth();
+        let alice = script.log_in("alice", 1, "alice", "old");
+        script.execute("root", 1, Some(root), Op::RoleAdd { role: "b".into() });
+        script.execute("root", 1, Some(root), grant("b", GrantKind::Read, "b", ""));
+        let revoke_call = script.invoke("root", 1, Some(root), revoke_role("alice", "app"));
+        let grant_call = script.invoke("admin", 1, Some(root), grant_role("alice", "b"));
+        let (revoke_request, grant_request) =
+            (script.propose(revoke_call), script.propose(grant_call));
+        let (first, last) = if is_grant_first {
+            ((grant_call, grant_request), (revoke_call, revoke_request))
+        } else {
+            ((revoke_call, revoke_request), (grant_call, grant_request))
+        };
+        let first = (first.0, script.commit(first.1));
+        let between = script.index();
+        let last = (last.0, script.commit(last.1));
+        script.respond(last.0, last.1);
+        script.respond(first.0, first.1);
+        // Between the two changes, alice has either both permissions or neither.
+        for key in keys {
+            script.read_at("alice", 2, Some(alice), local_get(key), between);
+        }
+        assert_passes(&client_history(script));
+    }
+}
+
+/// The read is the only evidence that the put took effect.
+#[test]
+fn serializable_read_may_reveal_an_unacknowledged_write() {
+    let mut script = HistoryScript::new();
+    let lost = script.execute("a", 1, None, put("x", "1"));
+    let index = script.index();
+    script.read_at("b", 2, None, local_get("x"), index);
+    let mut history = client_history(script);
+    history
+        .events
+        .retain(|event| !matches!(event.what, What::Return { call, .. } if call == lost));
+    assert_passes(&history);
+}
+
+#[test]
+fn unrecognised_error_is_undecided() {
+    let mut script = HistoryScript::new();
+    let call = script.invoke("a", 1, None, put("x", "1"));
+    script.push(What::Return {
+        call,
+        outcome: Outcome::Refused {
+            code: "FailedPrecondition".into(),
+            message: "etcdserver: the moon is full".into(),
+        },
+    });
+    assert_undecided(&client_history(script), "the moon is full");
+}
+
+#[test]
+fn violation_states_whether_it_is_visible_to_clients() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
+    assert_explains(
+        &script.history(),
+        &["the clients' answers alone also show a mistake"],
+    );
+
+    // Clients cannot observe that the members' digests differ.
+    let mut script = HistoryScript::new();
+    script.execute("a", 1, None, put("x", "1"));
+    let mut history = script.history();
+    for event in &mut history.events {
+        if let What::Applied(applied) = &mut event.what
+            && applied.member == 3
+            && applied.index == 2
+        {
+            applied.digest += 1;
+        }
+    }
+    assert_explains(&history, &["only the members' logs show this"]);
+}

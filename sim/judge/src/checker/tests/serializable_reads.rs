@@ -1,0 +1,126 @@
+//! Tests of serializable reads: the search for a permitted index that matches the response, and the staleness metric.
+
+use super::script::*;
+use super::{assert_passes, assert_undecided, assert_violates};
+use crate::checker::Staleness;
+use crate::judgement::assess;
+use crate::record::What;
+
+#[test]
+fn wrong_reported_index_is_undecided_if_another_index_matches() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let old = script.index();
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    let new = script.index();
+    let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
+    let answer = script.serve(call, new);
+    script.serve(call, old).unwrap(); // The checker uses the last reported view.
+    script.respond(call, answer);
+    let words = format!("has the answer of index {new}, which its member may give");
+    assert_undecided(&script.history(), &words);
+}
+
+#[test]
+fn read_below_an_already_served_index_violates_p4() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let old = script.index();
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    let new = script.index();
+    script.read_at("alice", 3, Some(alice), local_get("/app/x"), new);
+    let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
+    let answer = script.serve(call, old);
+    script.respond(call, answer);
+    let words = ["had answered from index"];
+    assert_violates(&script.history(), "P4", &[call], &words);
+}
+
+#[test]
+fn read_above_the_members_applied_index_violates_p4() {
+    let (mut script, _) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let old = script.index();
+    script.lagging.insert(3);
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    let new = script.index();
+    let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
+    let answer = script.serve(call, new);
+    script.serve(call, old).unwrap();
+    script.respond(call, answer);
+    script.catch_up(3);
+    // The first of the two reported views is already a violation.
+    assert_violates(&script.history(), "P4", &[call], &["had applied no more"]);
+}
+
+#[test]
+fn violation_mentions_a_value_written_after_the_revocation() {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    let lost = script.index();
+    script.execute("root", 1, Some(root), put("/app/x", "secret"));
+    let revision = script.model().kv_revision();
+    let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
+    let index = script.index();
+    let _ = script.serve(call, index);
+    let reply = script.model().clone().perform(0, &local_get("/app/x"));
+    script.respond(call, Ok(reply));
+    let words = format!(
+        "it returned a value written at revision {revision}, after alice had lost access at index {lost}"
+    );
+    assert_violates(&script.history(), "P4", &[call, revocation], &[&words]);
+}
+
+/// Returns a history with a read on a member that has not applied a revocation, and the read's call number. If `healed`
+/// is set, the faults are healed `wait_ms` before the read.
+fn stale_read_history(
+    wait_ms: u64,
+    healed: bool,
+    revoking_op: crate::record::Op,
+) -> (crate::record::History, u64) {
+    let (mut script, root) = HistoryScript::with_auth();
+    let alice = script.log_in("alice", 2, "alice", "old");
+    script.lagging.insert(3);
+    let old = script.index();
+    script.execute("root", 1, Some(root), revoking_op);
+    script.wait_ms(99);
+    if healed {
+        script.push(What::Healed);
+    }
+    script.wait_ms(wait_ms);
+    script.execute("root", 1, Some(root), put("/b", "1"));
+    let call = script.read_at("alice", 3, Some(alice), local_get("/app/x"), old);
+    script.catch_up(3);
+    (script.history(), call)
+}
+
+#[test]
+fn staleness_is_measured_from_the_revocations_response() {
+    for revoking_op in [
+        revoke_role("alice", "app"),
+        change_password("alice", "new"),
+        user_delete("alice"),
+    ] {
+        let (history, _) = stale_read_history(400, false, revoking_op);
+        assert_passes(&history);
+        let expected = Staleness {
+            max_ms: 505, // 499 ms of waiting, plus 1 ms per event up to the read.
+            max_entries: 1,
+            calls: 1,
+        };
+        assert_eq!(assess(&history).staleness, expected);
+    }
+    let (history, _) = stale_read_history(400, false, put("/app/x", "1"));
+    assert_eq!(assess(&history).staleness, Staleness::default());
+}
+
+#[test]
+fn member_must_catch_up_after_the_faults_are_healed() {
+    let revoking_op = || revoke_role("alice", "app");
+    assert_passes(&stale_read_history(9000, true, revoking_op()).0);
+    assert_passes(&stale_read_history(11_000, false, revoking_op()).0);
+    let (history, call) = stale_read_history(11_000, true, revoking_op());
+    let words = ["although the cluster had been whole for"];
+    assert_violates(&history, "P17", &[call], &words);
+}

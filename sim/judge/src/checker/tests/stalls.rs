@@ -1,0 +1,59 @@
+//! Tests of members that stall although all faults are healed (P17).
+
+use super::script::*;
+use super::{assert_passes, assert_violates};
+use crate::record::{Op, What};
+
+/// Returns a healed cluster in which n3 applies nothing for `ms` milliseconds. The closure runs at the start of that
+/// time.
+fn script_with_lagging_member(ms: u64, prepare: impl Fn(&mut HistoryScript)) -> HistoryScript {
+    let mut script = HistoryScript::new();
+    script.push(What::Healed);
+    script.lagging.insert(3);
+    prepare(&mut script);
+    script.execute("a", 1, None, put("x", "1"));
+    script.wait_ms(ms);
+    script.execute("a", 2, None, put("x", "2"));
+    script
+}
+
+fn fault(what: &str) -> impl Fn(&mut HistoryScript) {
+    move |script| script.push(What::Fault { what: what.into() })
+}
+
+#[test]
+fn running_member_that_stops_applying_violates_p17() {
+    let words = ["n3 stands still", "index 1 ", "come to 3"];
+    assert_violates(
+        &script_with_lagging_member(7_000, |_| {}).history(),
+        "P17",
+        &[],
+        &words,
+    );
+    assert_violates(
+        &script_with_lagging_member(7_000, fault("kill n1")).history(),
+        "P17",
+        &[],
+        &words,
+    );
+    assert_passes(&script_with_lagging_member(6_000, |_| {}).history());
+    let mut late = script_with_lagging_member(7_000, |_| {});
+    late.catch_up(3);
+    assert_passes(&late.history());
+}
+
+#[test]
+fn stopped_or_removed_member_need_not_make_progress() {
+    for end in [
+        "kill n3",
+        "n3 stopped for its disk: it is full",
+        "n3 has left the cluster",
+        "n3 is lost, its store has rotted: a row",
+    ] {
+        assert_passes(&script_with_lagging_member(9_000, fault(end)).history());
+    }
+    let removed = script_with_lagging_member(9_000, |script| {
+        script.execute("a", 1, None, Op::MemberRemove { old: 3 });
+    });
+    assert_passes(&removed.history());
+}

@@ -1,0 +1,336 @@
+//! Tests of JWTs. The claimed auth revision is checked against the state (P6, P18), and the expiry time against the
+//! clock of the member that handles the call (P7, P17).
+
+use super::script::*;
+use super::{assert_passes, assert_violates};
+use crate::model::Refusal;
+use crate::record::{Op, Outcome, Signed, SignedRules, What};
+
+/// JWT TTL in these tests, in milliseconds.
+const TTL_MS: i64 = 10_000;
+
+impl HistoryScript {
+    /// Performs a login that issues a JWT which claims auth revision `revision` and is valid for `lives_ms`.
+    fn log_in_with_jwt(
+        &mut self,
+        member: u64,
+        (user, password): (&str, &str),
+        revision: u64,
+        lives_ms: i64,
+    ) -> u64 {
+        let call = self.log_in(user, member, user, password);
+        self.sign(call, user, revision, lives_ms);
+        call
+    }
+
+    /// Records a JWT that is signed outside the cluster. Returns the AuthStatus call that supplied its auth revision
+    /// and identifies it.
+    fn sign_externally(&mut self, user: &str, revision: u64, lives_ms: i64) -> u64 {
+        let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
+        self.sign(call, user, revision, lives_ms);
+        let Some(What::Signed(signed)) = self.events.last().map(|event| event.what.clone()) else {
+            unreachable!("it was just pushed")
+        };
+        self.states
+            .iter_mut()
+            .for_each(|state| state.register_jwt(&signed));
+        self.external_users.insert(call, user.to_owned());
+        call
+    }
+
+    /// Maps a rejection to the error that the client receives. A caller whose token was ignored gets an invalid-token
+    /// error.
+    pub(in crate::checker::tests) fn client_error(&self, call: u64, refusal: Refusal) -> Refusal {
+        let has_token = |what: &What| matches!(what, What::Invoke { call: number, token: Some(_), .. } if *number == call);
+        match refusal {
+            Refusal::UserEmpty if self.events.iter().any(|event| has_token(&event.what)) => {
+                Refusal::InvalidToken
+            }
+            refusal => refusal,
+        }
+    }
+
+    fn sign(&mut self, call: u64, user: &str, revision: u64, lives_ms: i64) {
+        let now_us = i64::try_from(self.now_us).unwrap();
+        self.push(What::Signed(Box::new(Signed {
+            call,
+            user: user.into(),
+            revision,
+            expires_us: now_us + lives_ms * 1_000,
+            forged: false,
+        })));
+    }
+}
+
+/// Returns a cluster with auth enabled and JWTs, and root's and alice's logins. Member 3 can only verify JWTs.
+fn logged_in() -> (HistoryScript, u64, u64) {
+    let mut script = HistoryScript::new();
+    script.signed = Some(SignedRules {
+        ttl_s: 10,
+        verify_only: vec![3],
+    });
+    for op in setup() {
+        script.execute("root", 1, None, op);
+    }
+    let revision = script.model().accounts().revision();
+    let root = script.log_in_with_jwt(1, ("root", "r"), revision, TTL_MS);
+    let alice = script.log_in_with_jwt(2, ("alice", "old"), revision, TTL_MS);
+    (script, root, alice)
+}
+
+fn revision(script: &HistoryScript) -> u64 {
+    script.model().accounts().revision()
+}
+
+#[test]
+fn key_requests_need_the_latest_auth_revision_but_admin_calls_do_not() {
+    let (mut script, root, alice) = logged_in();
+    script.execute("alice", 3, Some(alice), put("/app/x", "1"));
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
+    let refused = script.execute("alice", 3, Some(alice), put("/app/x", "2"));
+    let read = script.invoke("alice", 2, Some(alice), get("/app/x"));
+    script.respond(read, Err(Refusal::OldRevision));
+    script.execute("root", 1, Some(root), user_add("carol", "c"));
+    let returned = script.events.iter().find_map(|event| match &event.what {
+        What::Return { call, outcome } if *call == refused => Some(outcome.clone()),
+        _ => None,
+    });
+    assert!(
+        matches!(returned, Some(Outcome::Refused { message, .. }) if message.contains("is old"))
+    );
+    assert_passes(&script.history());
+
+    let (mut script, root, alice) = logged_in();
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
+    let call = script.force_allow("alice", 3, Some(alice), put("/app/x", "2"));
+    let words = ["should have been refused with `revision of auth store is old`"];
+    assert_violates(&script.history(), "P1", &[call], &words);
+}
+
+#[test]
+fn stale_revision_error_without_an_auth_change_is_a_violation() {
+    let (mut script, _, alice) = logged_in();
+    let call = script.force_deny(
+        "alice",
+        Some(alice),
+        put("/app/x", "1"),
+        Refusal::OldRevision,
+    );
+    assert_violates(
+        &script.history(),
+        "P18",
+        &[call, alice],
+        &["was the newest"],
+    );
+
+    let (mut script, _, alice) = logged_in();
+    let read = script.invoke("alice", 2, Some(alice), get("/app/x"));
+    script.respond(read, Err(Refusal::OldRevision));
+    assert_violates(&script.history(), "P1", &[read], &["wrong all the time"]);
+}
+
+#[test]
+fn password_change_invalidates_a_jwt() {
+    let (mut script, root, alice) = logged_in();
+    let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
+    let mut correct = script;
+    correct.execute("alice", 3, Some(alice), get("/app/x"));
+    correct.execute("alice", 3, Some(alice), Op::LeaseGrant { lease: 7, ttl: 9 });
+    let call = correct.force_allow("alice", 3, Some(alice), put("/app/x", "2"));
+    let words = ["claims auth revision", "had ended that"];
+    assert_violates(&correct.history(), "P6", &[call, alice, change], &words);
+}
+
+#[test]
+fn jwt_must_claim_the_auth_revision_of_its_login_entry() {
+    for off in [-1, 1] {
+        let (mut script, ..) = logged_in();
+        let wrong = revision(&script).checked_add_signed(off).unwrap();
+        let login = script.log_in_with_jwt(1, ("alice", "old"), wrong, TTL_MS);
+        let words = ["gave a token that names alice and claims auth revision"];
+        assert_violates(&script.history(), "P6", &[login], &words);
+    }
+}
+
+#[test]
+fn jwt_must_have_the_configured_ttl_on_the_signers_clock() {
+    for (lives_ms, property) in [(TTL_MS - 1_100, "P7"), (TTL_MS + 100, "P17")] {
+        let (mut script, ..) = logged_in();
+        let now = revision(&script);
+        let login = script.log_in_with_jwt(1, ("alice", "old"), now, lives_ms);
+        assert_violates(
+            &script.history(),
+            property,
+            &[login],
+            &["tokens live for 10 s"],
+        );
+    }
+    let (mut script, ..) = logged_in();
+    set_clock(&mut script, 1, 3_000);
+    let now = revision(&script);
+    script.log_in_with_jwt(1, ("alice", "old"), now, TTL_MS + 2_500);
+    assert_passes(&script.history());
+}
+
+/// Sets the member's wall clock ahead by `ahead_ms` from now on.
+fn set_clock(script: &mut HistoryScript, member: u64, ahead_ms: i64) {
+    script.push(What::Clock {
+        member,
+        ahead_us: ahead_ms * 1_000,
+        drift_ppm: 0,
+    });
+}
+
+#[test]
+fn jwt_expires_according_to_each_members_own_clock() {
+    let (mut script, _, alice) = logged_in();
+    set_clock(&mut script, 3, TTL_MS);
+    script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+    let early = script.invoke("alice", 3, Some(alice), put("/app/x", "2"));
+    script.respond(early, Err(Refusal::InvalidToken));
+    let mut wrong = script.clone().history();
+    assert_passes(&wrong);
+    // The same error is a violation on a member whose clock is correct.
+    for event in &mut wrong.events {
+        if let What::Invoke { call, member, .. } = &mut event.what
+            && *call == early
+        {
+            *member = 2;
+        }
+    }
+    assert_violates(&wrong, "P7", &[early], &["good all the time"]);
+
+    script.wait_ms(TTL_MS.unsigned_abs());
+    let late = script.force_allow("alice", 2, Some(alice), put("/app/x", "3"));
+    assert_violates(
+        &script.history(),
+        "P17",
+        &[late, alice],
+        &["had been over for"],
+    );
+}
+
+#[test]
+fn externally_signed_jwt_is_valid_for_the_user_it_names() {
+    let (mut script, root, _) = logged_in();
+    let now = revision(&script);
+    let minted = script.sign_externally("alice", now, TTL_MS);
+    script.execute("alice", 3, Some(minted), put("/app/x", "1"));
+    // A JWT is invalid if it claims a future auth revision, or one from before the user's last password change.
+    let future = script.sign_externally("alice", now + 2, TTL_MS);
+    let call = script.invoke("alice", 3, Some(future), put("/app/x", "2"));
+    script.respond(call, Err(Refusal::InvalidToken));
+    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    let old = script.invoke("alice", 3, Some(minted), get("/app/x"));
+    script.respond(old, Err(Refusal::InvalidToken));
+    assert_passes(&script.history());
+}
+
+#[test]
+fn verify_only_error_needs_a_verify_only_member_and_the_correct_password() {
+    let (mut script, ..) = logged_in();
+    let login = script.invoke("alice", 3, None, login("alice", "old"));
+    script.respond(login, Err(Refusal::VerifyOnly));
+    assert_passes(&script.history());
+
+    for (member, password) in [(1, "old"), (3, "wrong")] {
+        let (mut script, ..) = logged_in();
+        let login = script.invoke(
+            "alice",
+            member,
+            None,
+            super::script::login("alice", password),
+        );
+        script.respond(login, Err(Refusal::VerifyOnly));
+        assert_violates(&script.history(), "P1", &[login], &["wrong all the time"]);
+    }
+}
+
+#[test]
+fn jwt_identifies_its_user_even_while_auth_is_disabled() {
+    // The write is sent before auth is enabled and is committed afterwards.
+    let late_write = |is_named| {
+        let mut script = HistoryScript::new();
+        script.signed = Some(SignedRules {
+            ttl_s: 10,
+            verify_only: Vec::new(),
+        });
+        let setup = setup();
+        for op in &setup[..6] {
+            script.execute("root", 1, None, op.clone());
+        }
+        let now = revision(&script);
+        let alice = script.sign_externally("alice", now, TTL_MS);
+        let write = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
+        script.execute("root", 1, None, setup[6].clone());
+        let request = script.propose(write);
+        let answer = script.commit_from(request, now, is_named);
+        script.respond(write, answer);
+        (script.history(), write)
+    };
+    assert_passes(&late_write(true).0);
+    let (history, write) = late_write(false);
+    assert_violates(&history, "P8", &[write], &["names nobody"]);
+}
+
+#[test]
+fn member_accepts_a_jwt_before_it_has_applied_the_login() {
+    let (mut script, ..) = logged_in();
+    let before = script.index();
+    let now = revision(&script);
+    let alice = script.log_in_with_jwt(1, ("alice", "old"), now, TTL_MS);
+    let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
+    script.push(What::Served {
+        member: 2,
+        call: read,
+        index: before,
+    });
+    let found = script.model().keys().look_up(&local_get("/app/x"));
+    script.respond(read, Ok(found));
+    assert_passes(&script.history());
+}
+
+#[test]
+fn stale_revision_error_on_a_serializable_read_follows_the_served_view() {
+    let (mut script, root, alice) = logged_in();
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
+    let old = script.index();
+    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    // The member has applied the password change, but has not published that view yet.
+    let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
+    script.push(What::Served {
+        member: 2,
+        call: read,
+        index: old,
+    });
+    script.respond(read, Err(Refusal::OldRevision));
+    assert_passes(&script.history());
+}
+
+#[test]
+fn caller_whose_jwt_was_ignored_must_get_an_invalid_token_error() {
+    // The JWT has expired, and the member that handles the call has not yet applied AuthEnable.
+    let ignored = |error| {
+        let (mut script, _, alice) = logged_in();
+        let now = revision(&script);
+        script.wait_ms(TTL_MS.unsigned_abs());
+        let write = script.invoke("alice", 3, Some(alice), put("/app/x", "1"));
+        let request = script.propose(write);
+        let decided = script.commit_from(request, now, false);
+        assert_eq!(decided, Err(Refusal::UserEmpty));
+        let outcome = refused(error);
+        script.push(What::Return {
+            call: write,
+            outcome,
+        });
+        (script.history(), write)
+    };
+    assert_passes(&ignored(Refusal::InvalidToken).0);
+    let (history, write) = ignored(Refusal::UserEmpty);
+    assert_violates(
+        &history,
+        "P1",
+        &[write],
+        &["but was told `etcdserver: user name is empty`"],
+    );
+}

@@ -1,0 +1,246 @@
+//! Checks the lifetimes of simple tokens in virtual time.
+//!
+//! A token must not expire too early (P7), its use must lead to a timely refresh entry in the log (P7), and an unused
+//! token must expire (P17). All limits allow for clock drift. Deadlines do not apply while the cluster is disturbed.
+
+use super::disturbances::{Disturbances, SLACK_US};
+use super::evidence::{AgreedEntry, ClientCall, EventPosition, RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::pass::{ReplayPass, TokenUse};
+use crate::model::IssuedToken;
+use crate::record::{TokenNote, TokenRules};
+use std::collections::BTreeMap;
+
+/// Rounding tolerance. Clocks count in milliseconds, so a deadline may be rounded down by one.
+pub(super) const ROUNDING_US: u64 = 1000;
+
+const MILLION: u64 = 1_000_000;
+
+/// Time limits derived from the token TTL and the clock drift, in microseconds of virtual time.
+#[derive(Clone, Copy, Debug)]
+struct TokenTimeLimits {
+    /// Minimum idle time before a token expires: 1¼ TTLs on the fastest clock.
+    min_idle_us: u64,
+    /// Maximum time between a use and its refresh entry: a quarter of the TTL on the slowest clock.
+    max_refresh_delay_us: u64,
+    /// Maximum idle time before a token expires: 1½ TTLs on the slowest clock.
+    max_idle_us: u64,
+}
+
+impl TokenTimeLimits {
+    fn of(rules: TokenRules) -> TokenTimeLimits {
+        let quarters =
+            |count: u128| drift_bounds(u128::from(rules.ttl_ms) * 1000 * count / 4, rules);
+        TokenTimeLimits {
+            min_idle_us: quarters(5).0,
+            max_refresh_delay_us: quarters(1).1,
+            max_idle_us: quarters(6).1,
+        }
+    }
+}
+
+/// Returns the shortest and longest virtual time in which a drifting clock advances by `own_us`, in microseconds.
+pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
+    let drift = rules.drift_ppm.min(MILLION - 1);
+    let by = |clock: u64| {
+        let us = own_us * u128::from(MILLION) / u128::from(clock);
+        u64::try_from(us).unwrap_or(u64::MAX)
+    };
+    (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
+}
+
+/// Returns a violation if the `token-expire` entry expired the token of `login` too early.
+pub(super) fn expired_early(
+    pass: &ReplayPass<'_>,
+    entry: &AgreedEntry<'_>,
+    login: u64,
+) -> Option<PropertyViolation> {
+    let last = pass.model.token(login)?.refreshed_at;
+    let reported = pass.evidence.log.entry(last)?.first_applied;
+    let unused_us = entry.first_applied.at_us.saturating_sub(reported.at_us);
+    let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
+    if unused_us.saturating_add(ROUNDING_US) >= least_us {
+        return None;
+    }
+    let sentence = format!(
+        "the token of login {login} was expired at index {} at {}, {} ms after index {last} had reported its last \
+         use; it lives at least {} ms from there (1¼ lifetimes)",
+        entry.applied.index,
+        describe::time(entry.first_applied),
+        unused_us / 1000,
+        least_us / 1000
+    );
+    Some(PropertyViolation {
+        event: entry.first_applied.event,
+        property: "P7",
+        sentence,
+        calls: vec![login],
+    })
+}
+
+/// Checks each use of a simple token against the refresh and expiry entries in the log.
+pub(super) fn check<'u>(
+    pass: &ReplayPass<'_>,
+    uses: impl Iterator<Item = &'u TokenUse>,
+    findings: &mut Findings,
+) {
+    let timeline = TokenTimeline {
+        disturbances: Disturbances::of(pass.evidence.history),
+        limits: TokenTimeLimits::of(pass.evidence.token_rules()),
+        refreshes: refresh_times(pass),
+        presented: presentation_times(pass.evidence),
+    };
+    for TokenUse { call, index } in uses {
+        let call = pass.evidence.run.call(*call);
+        let missing_refresh = timeline.check_refreshed(pass, call);
+        let overdue = timeline.check_not_overdue(pass, call, *index);
+        for violation in missing_refresh.into_iter().chain(overdue) {
+            findings.record(violation);
+        }
+    }
+}
+
+/// The times at which each simple token was refreshed and presented.
+struct TokenTimeline {
+    disturbances: Disturbances,
+    limits: TokenTimeLimits,
+    /// Times at which the login entry and each refresh were first applied, by login, in order and in microseconds.
+    refreshes: BTreeMap<u64, Vec<u64>>,
+    /// Send and return times of the calls that presented the token, by login and in send order. A call that never
+    /// returns ends at `u64::MAX`.
+    presented: BTreeMap<u64, Vec<(u64, u64)>>,
+}
+
+impl TokenTimeline {
+    /// Returns a violation if the log has no timely refresh for the call's use of its token.
+    fn check_refreshed(
+        &self,
+        pass: &ReplayPass<'_>,
+        call: &ClientCall<'_>,
+    ) -> Option<PropertyViolation> {
+        let login = call.token?;
+        let (end, _) = call.known_outcome()?;
+        let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
+        let due_us = end.at_us.checked_add(within_us)?;
+        // A refresh just before the use may cover it.
+        let since_us = call.invoked.at_us.checked_sub(within_us)?;
+        if !self.disturbances.is_stable_between(since_us, due_us) {
+            return None;
+        }
+        let refreshes = self.refreshes.get(&login)?;
+        let is_refreshed = refreshes.iter().any(|at| (since_us..=due_us).contains(at));
+        // A token that was invalidated by the deadline needs no refresh.
+        let token = pass.model.token(login)?;
+        let ended = token
+            .invalidation
+            .and_then(|end| pass.evidence.log.entry(end.index));
+        if is_refreshed || ended.is_some_and(|ended| ended.first_applied.at_us <= due_us) {
+            return None;
+        }
+        let sentence = format!(
+            "{} used the token of login {login}, but until {} no report of a use of it came into the log; one is due \
+             within a quarter of its lifetime",
+            describe::call(call),
+            describe::time(EventPosition {
+                at_us: due_us,
+                ..end
+            })
+        );
+        Some(violation_at(end, "P7", sentence, call, login))
+    }
+
+    /// Returns a violation if the call was accepted with a token that should have expired.
+    fn check_not_overdue(
+        &self,
+        pass: &ReplayPass<'_>,
+        call: &ClientCall<'_>,
+        index: u64,
+    ) -> Option<PropertyViolation> {
+        // A serializable read may use a stale view.
+        if call.is_serializable() {
+            return None;
+        }
+        let login = call.token?;
+        let sent_us = call.invoked.at_us;
+        let reports = self.refreshes.get(&login)?;
+        let reported = reports.iter().filter(|at| **at <= sent_us).max()?;
+        let earlier = self.presented.get(&login).into_iter().flatten();
+        let earlier = earlier.take_while(|(sent, _)| *sent < sent_us);
+        let presented = earlier.map(|(_, answered)| *answered).max().unwrap_or(0);
+        let last_us = presented.max(*reported);
+        let since_us = last_us.max(self.disturbances.last_disturbed_at(sent_us));
+        let unused_us = sent_us.checked_sub(since_us)?;
+        if unused_us <= self.limits.max_idle_us.saturating_add(SLACK_US) {
+            return None;
+        }
+        let entry = pass.evidence.log.deciding_entry(call.number);
+        let detected_at = entry.map(|entry| entry.first_applied);
+        let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
+        let sentence = format!(
+            "{} was allowed at index {index}, but the token of login {login} should have expired: nobody had presented \
+             it for {} ms, the cluster was calm for {} ms, and it lives at most {} ms without use (1½ lifetimes)",
+            describe::call(call),
+            sent_us.saturating_sub(last_us) / 1000,
+            unused_us / 1000,
+            self.limits.max_idle_us / 1000
+        );
+        Some(violation_at(detected_at, "P17", sentence, call, login))
+    }
+}
+
+fn violation_at(
+    detected_at: EventPosition,
+    property: &'static str,
+    sentence: String,
+    call: &ClientCall<'_>,
+    login: u64,
+) -> PropertyViolation {
+    PropertyViolation {
+        event: detected_at.event,
+        property,
+        sentence,
+        calls: vec![call.number, login],
+    }
+}
+
+/// Returns the times at which each login's entry and the refreshes of its token were first applied.
+fn refresh_times(pass: &ReplayPass<'_>) -> BTreeMap<u64, Vec<u64>> {
+    let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    let mut logins = BTreeMap::new();
+    for entry in pass.evidence.log.entries() {
+        let at_us = entry.first_applied.at_us;
+        if let Some(login) = entry.call.filter(|login| {
+            let token = pass.model.token(*login);
+            // JWTs are never refreshed.
+            let is_simple = |token: &IssuedToken| token.claim.is_none();
+            token.is_some_and(|token| is_simple(token) && token.index == entry.applied.index)
+        }) {
+            logins.insert(entry.applied.index, login);
+            reports.entry(login).or_default().push(at_us);
+        }
+        if entry.applied.kind == "token-refresh" {
+            for TokenNote { login_index, .. } in &entry.applied.tokens {
+                if let Some(login) = logins.get(login_index) {
+                    reports.entry(*login).or_default().push(at_us);
+                }
+            }
+        }
+    }
+    reports
+}
+
+/// Returns the send and return times of the calls that presented each login's token.
+fn presentation_times(evidence: &RunEvidence<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
+    let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
+    for call in evidence.run.calls.values() {
+        if let Some(login) = call.token {
+            let answered = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
+            let times = (call.invoked.at_us, answered);
+            presented.entry(login).or_default().push(times);
+        }
+    }
+    for times in presented.values_mut() {
+        times.sort_unstable();
+    }
+    presented
+}

@@ -1,0 +1,214 @@
+//! Checks calls that were served from a member's view, without a log entry.
+//!
+//! Each call is checked when the replay reaches the view's index, so one replay is enough. Results that need the
+//! complete replay are collected for later checks.
+
+use super::attribution::{self, DecisionComparison, disclosure, responses};
+use super::evidence::{ClientCall, RunEvidence, describe};
+use super::findings::{Findings, PropertyViolation};
+use super::pass::{ReplayPass, TokenUse};
+use crate::model::Refusal;
+use crate::record::Outcome;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// A serializable read that was allowed although its permission or token had been revoked before it was sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReadAfterRevocation {
+    pub(super) call: u64,
+    /// Log index of the revocation.
+    pub(super) revoked_at: u64,
+}
+
+/// Checks the calls that were served from a view during the replay, and collects results for later checks.
+#[derive(Debug, Default)]
+pub(super) struct ViewReadChecker {
+    /// `(index, call)` for each call that was served from a view, sorted by index.
+    served: Vec<(u64, u64)>,
+    /// Linearizable calls that were served from an outdated view, by the lowest index that they should have seen.
+    outdated: BTreeMap<u64, Vec<u64>>,
+    /// Serializable reads from a view below the index that had been acknowledged before they were sent, by that
+    /// acknowledged index.
+    lagging: BTreeMap<u64, Vec<u64>>,
+    /// Serializable reads that do not match the index which their member reported. Each has the violation to report if
+    /// no other index explains it.
+    pub(super) mismatches: BTreeMap<u64, PropertyViolation>,
+    /// Serializable reads that were allowed although their permission or token had been revoked before they were sent.
+    pub(super) stale: Vec<ReadAfterRevocation>,
+    /// Calls that were accepted because of their token.
+    pub(super) uses: Vec<TokenUse>,
+}
+
+impl ViewReadChecker {
+    /// Collects the calls that were served from a view, and checks that no member went back to an older view.
+    pub(super) fn of(evidence: &RunEvidence<'_>, findings: &mut Findings) -> ViewReadChecker {
+        let mut checker = ViewReadChecker::default();
+        let bounds = &evidence.bounds;
+        for call in evidence.run.calls.values() {
+            if let Some(index) = evidence.view_index(call) {
+                checker.served.push((index, call.number));
+                let low = bounds.window(call.number).low;
+                if call.is_serializable() && call.is_ok() && index < low {
+                    checker.lagging.entry(low).or_default().push(call.number);
+                }
+            }
+        }
+        checker.served.sort_unstable();
+        for call in bounds.outdated_reads.keys() {
+            let low = bounds.window(*call).low;
+            checker.outdated.entry(low).or_default().push(*call);
+        }
+        checker.check_monotonic_reads(evidence, findings);
+        checker
+    }
+
+    /// Checks that no member serves an older state than it has served before, even after a restart, and that a new
+    /// member serves nothing before it has caught up.
+    fn check_monotonic_reads(&mut self, evidence: &RunEvidence<'_>, findings: &mut Findings) {
+        for call in evidence
+            .run
+            .calls
+            .values()
+            .filter(|call| call.is_serializable())
+        {
+            let (Some(served), Some((end, _))) = (call.served, call.known_outcome()) else {
+                continue;
+            };
+            let (number, floor) = (&call.number, evidence.bounds.window(call.number).floor);
+            if served.index >= floor {
+                continue;
+            }
+            let sentence = format!(
+                "{} was answered from index {}, although n{} had answered from index {floor} before, or joined a cluster \
+                 that had reached it",
+                describe::call(call),
+                served.index,
+                served.member
+            );
+            let violation = PropertyViolation {
+                event: end.event,
+                property: "P4",
+                sentence,
+                calls: vec![*number],
+            };
+            if self.served.binary_search(&(served.index, *number)).is_ok() {
+                self.mismatches.insert(*number, violation);
+            } else {
+                findings.record(violation);
+            }
+        }
+    }
+
+    /// Checks the calls that were served from, or should have seen, the state at `indices`.
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &ReplayPass<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut Findings,
+    ) {
+        let run = pass.evidence.run;
+        let first = self
+            .served
+            .partition_point(|(index, _)| index < indices.start());
+        let last = self
+            .served
+            .partition_point(|(index, _)| index <= indices.end());
+        for at in first..last {
+            let (index, call) = self.served[at];
+            self.check_response(pass, index, run.call(call), findings);
+        }
+        for call in self
+            .outdated
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = run.call(*call);
+            let here = pass.model.decide(call.caller(), call.op);
+            if let Some(violation) = attribution::outdated_read(pass, call, Some(here)) {
+                findings.record(violation);
+            }
+        }
+        for call in self.lagging.range(indices).flat_map(|(_, calls)| calls) {
+            self.stale.extend(missed_revocation(pass, run.call(*call)));
+        }
+    }
+
+    /// Reports the outdated reads that the replay did not reach.
+    pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
+        for call in self
+            .outdated
+            .range(pass.stop_index..)
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = pass.evidence.run.call(*call);
+            if let Some(violation) = attribution::outdated_read(pass, call, None) {
+                findings.record(violation);
+            }
+        }
+    }
+
+    /// Checks the response of a call that was served from the view at `index`.
+    fn check_response(
+        &mut self,
+        pass: &ReplayPass<'_>,
+        index: u64,
+        call: &ClientCall<'_>,
+        findings: &mut Findings,
+    ) {
+        let expected = pass.model.read(call.caller(), call.op);
+        let Some((end, outcome)) = call.known_outcome() else {
+            return;
+        };
+        let reported = match outcome {
+            Outcome::Ok(_) => Ok(()),
+            Outcome::Refused { message, .. } => match Refusal::from_message(message) {
+                Some(refusal) if refusal.is_about_leadership() => Ok(()),
+                Some(refusal) => Err(refusal),
+                None => return,
+            },
+            Outcome::Unknown { .. } => return,
+        };
+        let decision = DecisionComparison {
+            index,
+            from_view: true,
+            expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),
+            reported,
+        };
+        let violation = if decision.expected == reported {
+            if reported.is_ok() && pass.needs_token(call) {
+                let call = call.number;
+                self.uses.push(TokenUse { call, index });
+            }
+            responses::compare(pass, call, index, &expected)
+        } else {
+            Some(attribution::wrong_decision(pass, call, end, decision))
+        };
+        let Some(violation) = violation else { return };
+        if call.is_serializable() {
+            let violation = disclosure::annotate(pass, call, violation);
+            self.mismatches.entry(call.number).or_insert(violation);
+        } else {
+            findings.record(violation);
+        }
+    }
+}
+
+/// Returns the revocation that an allowed serializable read missed, if the current model state would deny the read.
+fn missed_revocation(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
+    let low = pass.evidence.bounds.window(call.number).low;
+    let since = match pass.model.decide(call.caller(), call.op) {
+        Err(Refusal::InvalidToken) => {
+            let token = call.token.and_then(|login| pass.model.token(login))?;
+            token.invalidation?.index
+        }
+        Err(Refusal::PermissionDenied | Refusal::UserEmpty) => {
+            pass.last_permission_change(call, low)?.index
+        }
+        _ => return None,
+    };
+    let call = call.number;
+    (pass.evidence.run.call(call).served?.index < since).then_some(ReadAfterRevocation {
+        call,
+        revoked_at: since,
+    })
+}

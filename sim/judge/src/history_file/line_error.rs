@@ -1,0 +1,43 @@
+//! Errors in a single line, before the file name and line number are attached.
+
+/// An error in one line of a history file.
+pub(super) enum LineError {
+    AtColumn { column: usize, what: String },
+    TooNew { version: u64 },
+}
+
+impl LineError {
+    pub(super) fn at_start(what: impl Into<String>) -> LineError {
+        let what = what.into();
+        LineError::AtColumn { column: 1, what }
+    }
+
+    /// Returns an error located at the value of `field`. `line` must be valid JSON.
+    pub(super) fn at_field(line: &str, field: &str, what: String) -> LineError {
+        let column = column_of(line, field).unwrap_or(1);
+        LineError::AtColumn { column, what }
+    }
+}
+
+/// Returns the byte column, starting at 1, at which the value of `field` begins.
+///
+/// Quotes inside a JSON string are escaped, so a match of the quoted name is either a whole string or, if a colon
+/// follows, a field name.
+pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
+    let name = format!("\"{field}\"");
+    line.match_indices(&name).find_map(|(at, name)| {
+        let rest = line[at + name.len()..].trim_start().strip_prefix(':')?;
+        Some(line.len() - rest.trim_start().len() + 1)
+    })
+}
+
+impl From<serde_json::Error> for LineError {
+    fn from(cause: serde_json::Error) -> LineError {
+        // The parser sees one line at a time, so the line number in its message is always 1 and would mislead.
+        let text = cause.to_string();
+        let position = format!(" at line {} column {}", cause.line(), cause.column());
+        let what = text.strip_suffix(&position).unwrap_or(&text).to_owned();
+        let column = cause.column().max(1);
+        LineError::AtColumn { column, what }
+    }
+}

@@ -1,0 +1,53 @@
+//! Error responses that reveal nothing about the replicated state.
+
+use crate::model::Refusal;
+use crate::record::Op;
+
+/// gRPC codes of transient failures: the cluster could not serve the request at that moment.
+const TRANSIENT_CODES: [&str; 5] = [
+    "Unavailable",
+    "ResourceExhausted",
+    "DeadlineExceeded",
+    "Cancelled",
+    "Aborted",
+];
+
+/// Errors for malformed requests. They do not depend on the state.
+const VALIDATION_ERRORS: [&str; 6] = [
+    "lease is provided",
+    "key is not provided",
+    "value is provided",
+    "duplicate key given in txn request",
+    "too many operations in txn request",
+    "request is too large",
+];
+
+/// Error that a learner returns. The member status check verifies that the member was a learner.
+pub(crate) const LEARNER: &str = "rpc not supported for learner";
+
+/// Errors for a client whose key is missing from a lock or election queue. The queue check verifies them.
+const QUEUE_ERRORS: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
+
+/// Error for a lock or election waiter whose key has been deleted.
+pub(crate) const SESSION_EXPIRED: &str = "mutex: session is expired";
+
+/// Error for a Proclaim call from a client that is not the election's leader.
+pub(crate) const NOT_LEADER: &str = "election: not leader";
+
+/// Whether an error response reveals nothing about the state, such as a validation error or a transient failure.
+pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
+    let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
+    if text == Refusal::UserEmpty.text() {
+        // etcd uses this text both for an empty name in UserAdd and for an anonymous caller.
+        return matches!(op, Op::UserAdd { user, .. } if user.is_empty());
+    }
+    VALIDATION_ERRORS.contains(&text)
+        || text == LEARNER
+        || QUEUE_ERRORS.contains(&text)
+        // Other responses do not reveal the membership, so they cannot contradict these errors.
+        || Refusal::from_message(text).is_some_and(Refusal::is_about_members)
+        // A full token table rejects a login at its log entry. Without an entry, this error means that the member was
+        // overloaded.
+        || text == Refusal::TooManyTokens.text()
+        || (TRANSIENT_CODES.contains(&code) && Refusal::from_message(text).is_none())
+}

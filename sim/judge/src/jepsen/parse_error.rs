@@ -1,0 +1,38 @@
+//! Errors in a Jepsen history, before the file name is attached.
+
+use crate::history_file::HistoryError;
+use std::path::Path;
+
+/// An error message and the byte offset to which it refers.
+#[derive(Debug)]
+pub(super) struct ParseError {
+    at: usize,
+    what: String,
+}
+
+impl ParseError {
+    pub(super) fn new(at: usize, what: impl Into<String>) -> ParseError {
+        let what = what.into();
+        ParseError { at, what }
+    }
+
+    /// Returns the error for a bracket or string that opens at `at` and is never closed.
+    pub(super) fn unclosed(at: usize) -> ParseError {
+        ParseError::new(at, "what begins here is never closed: the file was cut off")
+    }
+
+    /// Converts the error to a [`HistoryError`] with the file name, line and column.
+    pub(super) fn in_file(self, file: &Path, text: &str) -> HistoryError {
+        let before = &text.as_bytes()[..self.at.min(text.len())];
+        let line_begin = before
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |end| end + 1);
+        HistoryError::Malformed {
+            file: file.to_owned(),
+            line: 1 + before.iter().filter(|byte| **byte == b'\n').count(),
+            column: 1 + before.len() - line_begin,
+            what: self.what,
+        }
+    }
+}

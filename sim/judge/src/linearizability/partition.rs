@@ -1,0 +1,155 @@
+//! Prepares the calls to one independent part of the system for the search.
+//!
+//! A call with a known response is *required*: it must appear in the order. A call with an unknown outcome is
+//! *optional*.
+
+use super::history::{CallOutcome, History};
+use super::model::Model;
+use std::collections::BTreeMap;
+
+/// The calls to one independent part of the system, such as a key.
+pub(super) struct Partition<'h, M: Model> {
+    /// All calls, in the order in which they were sent.
+    pub(super) calls: Vec<PartitionCall<'h, M>>,
+    /// Invocations and responses of the required calls, in real-time order.
+    pub(super) events: Vec<CallEvent>,
+    /// Indices of the optional calls, in the order in which they were sent.
+    pub(super) optional: Vec<usize>,
+    /// Index of the first event after the earliest optional write was sent, or `usize::MAX` if there is no such write.
+    pub(super) first_optional_write: usize,
+    /// Indices of the optional calls whose effect depends on the previous state.
+    pub(super) dependent: Vec<usize>,
+}
+
+/// A call in a partition, with the data that the search needs.
+pub(super) struct PartitionCall<'h, M: Model> {
+    /// Index of the call in the history.
+    pub(super) id: usize,
+    pub(super) call: &'h M::Call,
+    /// The response, or `None` if the outcome is unknown and the call is therefore optional.
+    pub(super) answer: Option<&'h M::Answer>,
+    /// Whether the call leaves every state unchanged.
+    pub(super) is_read: bool,
+    /// Whether the call's result is independent of the previous state.
+    pub(super) is_write: bool,
+    /// Index of the call's invocation event. For an optional call, index of the first event after it was sent.
+    pub(super) sent: usize,
+    /// Index of an optional call in the partition's `optional` list.
+    pub(super) bit: usize,
+    /// An earlier identical optional call. Identical optional calls are placed only in the order in which they were
+    /// sent.
+    pub(super) twin: Option<usize>,
+}
+
+/// The invocation of, or the response to, a required call.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CallEvent {
+    pub(super) call: usize,
+    pub(super) is_end: bool,
+    /// Index of the same call's other event.
+    pub(super) other: usize,
+}
+
+/// Groups the indices of a history's calls by part, in order of each part's first call. Withdrawn calls are left out.
+pub(super) fn group_by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Vec<usize>> {
+    let mut parts: Vec<Vec<usize>> = Vec::new();
+    let mut known: BTreeMap<&str, usize> = BTreeMap::new();
+    for (id, recorded) in history.calls.iter().enumerate() {
+        if matches!(recorded.end, CallOutcome::Withdrawn) {
+            continue;
+        }
+        let part = *known
+            .entry(model.part(&recorded.call))
+            .or_insert(parts.len());
+        match parts.get_mut(part) {
+            Some(part) => part.push(id),
+            None => parts.push(vec![id]),
+        }
+    }
+    parts
+}
+
+impl<'h, M: Model> Partition<'h, M> {
+    /// Builds a partition from the calls `ids` of a history. A call for which `keep_response` is false is treated as having an
+    /// unknown outcome.
+    pub(super) fn new(
+        model: &M,
+        history: &'h History<M>,
+        ids: &[usize],
+        keep_response: impl Fn(usize) -> bool,
+    ) -> Partition<'h, M> {
+        let mut part = Partition {
+            calls: Vec::with_capacity(ids.len()),
+            events: Vec::with_capacity(2 * ids.len()),
+            optional: Vec::new(),
+            first_optional_write: usize::MAX,
+            dependent: Vec::new(),
+        };
+        // Invocations and responses, to be sorted by their event index in the history.
+        let mut events: Vec<(usize, usize, bool)> = Vec::with_capacity(2 * ids.len());
+        for (index, id) in ids.iter().enumerate() {
+            let recorded = &history.calls[*id];
+            let answer = match &recorded.end {
+                CallOutcome::Answered { answer, event, .. } if keep_response(*id) => {
+                    events.push((recorded.sent, index, false));
+                    events.push((*event, index, true));
+                    Some(answer)
+                }
+                _ => None,
+            };
+            part.calls.push(PartitionCall {
+                id: *id,
+                call: &recorded.call,
+                answer,
+                is_read: model.is_read(&recorded.call, answer),
+                is_write: model.is_write(&recorded.call),
+                sent: recorded.sent,
+                bit: 0,
+                twin: None,
+            });
+        }
+        events.sort_unstable();
+        let mut begun = vec![0; ids.len()];
+        for (position, (_, call, is_end)) in events.iter().enumerate() {
+            let other = begun[*call];
+            if *is_end {
+                part.events[other].other = position;
+            }
+            begun[*call] = position;
+            part.events.push(CallEvent {
+                call: *call,
+                is_end: *is_end,
+                other,
+            });
+        }
+        for call in 0..part.calls.len() {
+            let sent = part.calls[call].sent;
+            part.calls[call].sent = events.partition_point(|(event, ..)| *event < sent);
+            if part.calls[call].answer.is_none() && !part.calls[call].is_read {
+                part.calls[call].twin = part.twin_of(call);
+                part.calls[call].bit = part.optional.len();
+                part.optional.push(call);
+                if part.calls[call].is_write {
+                    part.first_optional_write =
+                        part.first_optional_write.min(part.calls[call].sent);
+                } else {
+                    part.dependent.push(call);
+                }
+            }
+        }
+        part
+    }
+
+    /// Returns the latest optional call so far that is identical to `call`.
+    fn twin_of(&self, call: usize) -> Option<usize> {
+        let wanted = self.calls[call].call;
+        let earlier = self.optional.iter().rev().take(TWINS_MAX);
+        earlier
+            .copied()
+            .find(|other| self.calls[*other].call == wanted)
+    }
+}
+
+/// Maximum number of earlier optional calls searched for an identical one. Missing one costs time but cannot change a
+/// verdict.
+const TWINS_MAX: usize = 1_000;

@@ -1,0 +1,117 @@
+//! Compares the search with brute force on thousands of small random histories, both valid and invalid.
+
+use super::super::history::{History, Pending};
+use super::super::{check, model::Model};
+use super::brute_force::has_order;
+use crate::objects::{
+    Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall, Register, RegisterAct,
+    RegisterAnswer, RegisterCall,
+};
+use crate::random::{Rng, thorough};
+use crate::text::Text;
+use crate::verdict::VerdictKind;
+
+/// A model for which random calls and plausible responses can be generated.
+trait RandomCalls: Model {
+    fn call(rng: &mut Rng) -> Self::Call;
+    fn answer(call: &Self::Call, rng: &mut Rng) -> Self::Answer;
+}
+
+fn value(rng: &mut Rng) -> Text {
+    Text::from(rng.pick(&["1", "2", "nil"]))
+}
+
+impl RandomCalls for Register {
+    fn call(rng: &mut Rng) -> RegisterCall {
+        let act = match rng.below(3) {
+            0 => RegisterAct::Read,
+            1 => RegisterAct::Write(value(rng)),
+            _ => RegisterAct::Cas {
+                from: value(rng),
+                to: value(rng),
+            },
+        };
+        let key = Text::from(rng.pick(&["a", "a", "b"]));
+        RegisterCall { key, act }
+    }
+
+    fn answer(call: &RegisterCall, rng: &mut Rng) -> RegisterAnswer {
+        match call.act {
+            RegisterAct::Read => RegisterAnswer::Value(value(rng)),
+            RegisterAct::Cas { .. } if rng.chance(50) => RegisterAnswer::Other,
+            _ => RegisterAnswer::Done,
+        }
+    }
+}
+
+impl RandomCalls for KeyValue {
+    fn call(rng: &mut Rng) -> KeyValueCall {
+        let letter = |rng: &mut Rng| Content::from(rng.pick(&["x", "y"]));
+        let act = match rng.below(5) {
+            0 | 1 => KeyValueAct::Get,
+            2 => KeyValueAct::Put(letter(rng)),
+            _ => KeyValueAct::Append(letter(rng)),
+        };
+        let key = Text::default();
+        KeyValueCall { key, act }
+    }
+
+    fn answer(call: &KeyValueCall, rng: &mut Rng) -> KeyValueAnswer {
+        match call.act {
+            KeyValueAct::Get => {
+                let values = ["", "x", "y", "xy", "yx", "xx", "xyx"];
+                KeyValueAnswer::Value(Content::from(rng.pick(&values)))
+            }
+            _ => KeyValueAnswer::Done,
+        }
+    }
+}
+
+/// Generates a history of up to seven calls from three clients.
+fn history<M: RandomCalls>(rng: &mut Rng) -> History<M> {
+    let mut history = History::new();
+    let mut waiting: [Option<(Pending, M::Answer)>; 3] = [None, None, None];
+    for _ in 0..14 {
+        let client = usize::try_from(rng.below(3)).unwrap();
+        match waiting[client].take() {
+            None if history.len() < 7 => {
+                let call = M::call(rng);
+                let answer = M::answer(&call, rng);
+                let pending = history.invoke(format!("client {client}"), call);
+                waiting[client] = Some((pending, answer));
+            }
+            Some((pending, _)) if rng.chance(10) => history.withdraw(pending),
+            // The response is lost, and the client continues.
+            Some(_) if rng.chance(15) => {}
+            Some((pending, answer)) => history.answer(pending, answer),
+            None => {}
+        }
+    }
+    history
+}
+
+fn compare_with_brute_force<M: RandomCalls + Default>() {
+    let model = M::default();
+    let (mut right, mut wrong) = (0, 0);
+    for seed in 0..thorough(4_000, 400_000) {
+        let history = history::<M>(&mut Rng(seed));
+        let kind = check(&model, &history).kind;
+        if kind == VerdictKind::Undecided {
+            continue; // No call has a response.
+        }
+        let expected = has_order(&model, &history);
+        assert_eq!(kind == VerdictKind::Ok, expected, "seed {seed}");
+        if expected { right += 1 } else { wrong += 1 }
+    }
+    assert!(right > 300 && wrong > 300, "{right} right, {wrong} wrong");
+}
+
+#[test]
+fn register_verdicts_match_brute_force() {
+    compare_with_brute_force::<Register>();
+}
+
+#[test]
+fn key_value_verdicts_match_brute_force() {
+    compare_with_brute_force::<KeyValue>();
+}

@@ -1,0 +1,486 @@
+//! Scans a history event by event and counts its coverage points.
+
+use super::mark::Mark;
+use crate::clocks::MemberClocks;
+use crate::model::{Accounts, Refusal};
+use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What};
+use crate::text::Text;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Number of one user's writes that must be in flight for [`Mark::RevokeWithEightWritesInFlight`].
+const WRITES_IN_FLIGHT: usize = 8;
+
+/// A call, with the facts about it that coverage points depend on.
+struct TrackedCall<'h> {
+    member: u64,
+    op: &'h Op,
+    /// Call number of the login whose token the call presents, if any.
+    token: Option<u64>,
+    is_open: bool,
+    /// Number of leader elections before the call was sent.
+    elections: u64,
+    /// Members that were powered off when the call was sent.
+    down: BTreeSet<u64>,
+    /// Log index of the token's login, if the member had not applied it when the call was sent.
+    awaited: Option<u64>,
+    /// Whether the call's user has been deleted since the call was sent.
+    is_user_deleted: bool,
+}
+
+impl TrackedCall<'_> {
+    /// Returns the user whose login issued the call's token.
+    fn token_user<'c>(&self, calls: &BTreeMap<u64, TrackedCall<'c>>) -> Option<&'c Text> {
+        match calls.get(&self.token?)?.op {
+            Op::Login { user, .. } => Some(user),
+            _ => None,
+        }
+    }
+
+    /// Whether the call needs a valid token to succeed. Login and AuthStatus do not.
+    fn needs_token(&self) -> bool {
+        self.token.is_some() && !matches!(self.op, Op::Login { .. } | Op::AuthStatus {})
+    }
+}
+
+/// Counts coverage points, and tracks the cluster state that is needed to detect them.
+#[derive(Default)]
+pub(super) struct CoverageCounter<'h> {
+    /// Number of members in the cluster.
+    members: u64,
+    /// Members that can verify but not sign JWTs.
+    verifiers: BTreeSet<u64>,
+    /// JWTs, by the number of the call that issued them.
+    signed: BTreeMap<u64, &'h Signed>,
+    clocks: MemberClocks,
+    counts: BTreeMap<Mark, u64>,
+    calls: BTreeMap<u64, TrackedCall<'h>>,
+    /// Call numbers by request id.
+    requests: BTreeMap<u64, u64>,
+    /// Log index of each login's entry, by call number.
+    logins: BTreeMap<u64, u64>,
+    /// User of each live token, by the log index of its login.
+    tokens: BTreeMap<u64, &'h Text>,
+    accounts: Accounts,
+    /// Highest index that any member has applied.
+    newest: u64,
+    /// Applied index of each member.
+    reached: BTreeMap<u64, u64>,
+    /// Time and log index of the last auth change that each member applied.
+    last_auth_change: BTreeMap<u64, (u64, u64)>,
+    /// Members that are powered off.
+    down: BTreeSet<u64>,
+    elections: u64,
+    /// Log index of each lease's last renewal, or of its grant.
+    leases: BTreeMap<i64, u64>,
+    kv_revision: i64,
+}
+
+impl<'h> CoverageCounter<'h> {
+    /// Creates a counter for a history with this header.
+    pub(super) fn new(header: &Header) -> CoverageCounter<'h> {
+        let signed = header.signed.iter();
+        CoverageCounter {
+            members: header.members,
+            verifiers: signed.flat_map(|rules| rules.verify_only.clone()).collect(),
+            ..CoverageCounter::default()
+        }
+    }
+
+    /// Returns how often `mark` has been hit so far.
+    pub(super) fn count(&self, mark: Mark) -> u64 {
+        self.counts.get(&mark).copied().unwrap_or(0)
+    }
+
+    /// Processes the next event.
+    pub(super) fn observe(&mut self, event: &'h Event) {
+        match &event.what {
+            What::Invoke {
+                call,
+                member,
+                token,
+                op,
+                ..
+            } => self.invoke(*call, *member, *token, op),
+            What::Return { call, outcome } => {
+                self.on_jwt_rejection(event.at_us, *call, outcome);
+                self.on_return(*call, outcome);
+            }
+            What::Proposed {
+                call, request_id, ..
+            } => {
+                self.requests.insert(*request_id, *call);
+            }
+            What::Applied(applied) => self.on_applied(event.at_us, applied),
+            What::Installed(installed) => {
+                self.reached.insert(installed.member, installed.index);
+                self.hit(Mark::SnapshotInstalled);
+            }
+            What::Started { member, index } => {
+                self.down.remove(member);
+                self.reached.insert(*member, *index);
+            }
+            What::Role {
+                leader: true,
+                member,
+                ..
+            } => {
+                self.elections += 1;
+                if self.verifiers.contains(member) {
+                    self.hit(Mark::VerifierLeads);
+                }
+            }
+            What::Signed(signed) => {
+                self.signed.insert(signed.call, signed);
+            }
+            What::Clock { .. } => self.clocks.observe(event),
+            What::Fault { what } => self.fault(what),
+            _ => {}
+        }
+    }
+
+    fn hit(&mut self, mark: Mark) {
+        *self.counts.entry(mark).or_default() += 1;
+    }
+
+    fn invoke(&mut self, number: u64, member: u64, token: Option<u64>, op: &'h Op) {
+        let index = token.and_then(|login| self.logins.get(&login).copied());
+        let reached = self.reached.get(&member).copied().unwrap_or(0);
+        let call = TrackedCall {
+            member,
+            op,
+            token,
+            is_open: true,
+            elections: self.elections,
+            down: self.down.clone(),
+            awaited: index.filter(|index| *index > reached),
+            is_user_deleted: false,
+        };
+        self.calls.insert(number, call);
+    }
+
+    /// Counts rejections for a JWT's stale auth revision or expiry.
+    fn on_jwt_rejection(&mut self, at_us: u64, number: u64, outcome: &Outcome) {
+        let Outcome::Refused { message, .. } = outcome else {
+            return;
+        };
+        let call = self.calls.get(&number);
+        let signed = call.and_then(|call| Some((call.member, self.signed.get(&call.token?)?)));
+        let Some((member, signed)) = signed else {
+            return;
+        };
+        match Refusal::from_message(message) {
+            Some(Refusal::OldRevision) => self.hit(Mark::ClaimTooOld),
+            Some(Refusal::InvalidToken) => {
+                let (now_us, _) = self.clocks.reading_range(member, at_us, at_us);
+                if !signed.forged && now_us >= signed.expires_us {
+                    self.hit(Mark::ClaimExpired);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn on_return(&mut self, number: u64, outcome: &Outcome) {
+        let Some(call) = self.calls.get_mut(&number) else {
+            return;
+        };
+        call.is_open = false;
+        if let Outcome::Ok(reply) = outcome
+            && let Some(watched) = &reply.watched
+            && watched.ended.is_some()
+        {
+            self.hit(Mark::WatchEnded);
+        }
+        let call = &self.calls[&number];
+        let marks = match outcome {
+            Outcome::Ok(_) if matches!(call.op, Op::Login { .. }) => self.login_marks(call),
+            Outcome::Ok(_) if call.needs_token() && self.accounts.is_enabled() => {
+                self.token_marks(call)
+            }
+            Outcome::Ok(_) => [None; 2],
+            Outcome::Refused { .. } => [None; 2],
+            Outcome::Unknown { code, message } => {
+                let reached = self.reached.get(&call.member).copied().unwrap_or(0);
+                let still_lagging = call.awaited.is_some_and(|index| index > reached);
+                // Count only errors from the member itself, not a broken connection or a client timeout.
+                let is_from_member =
+                    &**code == "Unavailable" && message.starts_with("etcdserver: ");
+                let timed_out = still_lagging && is_from_member && call.needs_token();
+                [timed_out.then_some(Mark::TokenWaitTimedOut), None]
+            }
+        };
+        for mark in marks.into_iter().flatten() {
+            self.hit(mark);
+        }
+    }
+
+    fn login_marks(&self, call: &TrackedCall<'_>) -> [Option<Mark>; 2] {
+        let down_throughout = call.down.intersection(&self.down).count() as u64;
+        let spans_election = self.elections > call.elections;
+        [
+            spans_election.then_some(Mark::LoginOverLeaderChange),
+            (down_throughout > 0 && 2 * down_throughout < self.members)
+                .then_some(Mark::MinorityDownWithLogins),
+        ]
+    }
+
+    fn token_marks(&self, call: &TrackedCall<'_>) -> [Option<Mark>; 2] {
+        let issuer = call.token.and_then(|login| self.calls.get(&login));
+        let is_other_member = issuer.is_some_and(|login| login.member != call.member);
+        [
+            is_other_member.then_some(Mark::TokenUsedOnOtherMember),
+            call.awaited.map(|_| Mark::TokenWaited),
+        ]
+    }
+
+    fn fault(&mut self, what: &str) {
+        if let Some(member) = what.strip_prefix("kill n").and_then(|n| n.parse().ok()) {
+            self.down.insert(member);
+        }
+        // These texts come from the simulator's `run/cluster/` and `run/recorder/`.
+        for (words, mark) in [
+            (" removed the log's entries ", Mark::ConflictingTailRemoved),
+            (" failed inside a commit", Mark::PowerCutInCommit),
+            (" stopped for its disk: ", Mark::StoppedForDisk),
+        ] {
+            if what.contains(words) {
+                self.hit(mark);
+            }
+        }
+    }
+
+    fn on_applied(&mut self, at_us: u64, applied: &'h Applied) {
+        let Applied { member, index, .. } = *applied;
+        self.reached.insert(member, index);
+        let call = self.requests.get(&applied.request_id).copied();
+        let op = call
+            .and_then(|call| self.calls.get(&call))
+            .map(|call| call.op);
+        let is_accepted = &*applied.decision == "ok";
+        if is_accepted && op.is_some_and(changes_auth) {
+            let last = self.last_auth_change.insert(member, (at_us, index));
+            if last == Some((at_us, index.saturating_sub(1))) {
+                self.hit(Mark::TwoAuthChangesAtOnce);
+            }
+        }
+        // Count an entry's effects once, when the first member applies it.
+        if index <= self.newest {
+            return;
+        }
+        self.newest = index;
+        let has_user = !applied.user.is_empty();
+        let was_looked_up_before = applied.header_auth_revision < applied.auth_revision;
+        let is_checked = self.accounts.is_enabled() && op.is_some_and(Op::is_data);
+        if is_accepted && has_user && was_looked_up_before && is_checked {
+            self.hit(Mark::AuthChangedInFlight);
+        }
+        for token in &applied.tokens {
+            if &*applied.kind == "token-expire" && is_accepted {
+                self.tokens.remove(&token.login_index);
+            }
+        }
+        if &*applied.kind == "auto-compact" && is_accepted {
+            self.hit(Mark::AutoCompacted);
+        }
+        if let Some(lease) = applied.lease.as_deref().filter(|_| is_accepted) {
+            self.on_lease_expiry(lease, applied.kv_revision);
+        }
+        self.kv_revision = applied.kv_revision;
+        match (call, op) {
+            (Some(_), Some(Op::Login { .. })) if &*applied.decision == "again" => {
+                self.hit(Mark::LoginRepeated);
+            }
+            (Some(call), Some(Op::Login { user, .. })) if is_accepted => {
+                self.logins.insert(call, index);
+                self.tokens.insert(index, user);
+            }
+            (_, Some(Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease }))
+                if is_accepted =>
+            {
+                self.leases.insert(*lease, index);
+            }
+            (_, Some(op)) if is_accepted && changes_auth(op) => self.on_auth_change(op),
+            _ => {}
+        }
+    }
+
+    /// Counts a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
+    fn on_lease_expiry(&mut self, note: &LeaseNote, kv_revision: i64) {
+        let renewed = self.leases.get(&note.lease);
+        if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {
+            self.hit(Mark::LeaseExpiryOutrun);
+        } else if kv_revision > self.kv_revision {
+            self.hit(Mark::LeaseExpired);
+        }
+    }
+
+    /// Applies an accepted auth change and counts the coverage points that it hits.
+    fn on_auth_change(&mut self, op: &Op) {
+        let before = self.accounts.clone();
+        self.accounts.perform(op);
+        match op {
+            Op::AuthEnable {}
+                if !before.is_enabled()
+                    && self.open_calls().any(|call| is_protected_read(call.op)) =>
+            {
+                self.hit(Mark::EnableDuringRead);
+            }
+            Op::AuthDisable {} => {
+                if before.is_enabled() && !self.tokens.is_empty() {
+                    self.hit(Mark::AuthOffWithLiveTokens);
+                }
+                self.tokens.clear();
+            }
+            Op::ChangePassword { user, .. } => self.tokens.retain(|_, owner| *owner != user),
+            Op::UserDelete { user } => {
+                self.tokens.retain(|_, owner| *owner != user);
+                for call in self.admin_calls_of(user) {
+                    if let Some(call) = self.calls.get_mut(&call) {
+                        call.is_user_deleted = true;
+                    }
+                }
+            }
+            Op::UserAdd { user, .. } => {
+                for call in self.admin_calls_of(user) {
+                    if self.calls[&call].is_user_deleted {
+                        self.hit(Mark::AdminRecreatedInFlight);
+                    }
+                }
+            }
+            _ => {}
+        }
+        if before.is_enabled() && self.accounts.is_enabled() && self.revokes_many_writes(&before) {
+            self.hit(Mark::RevokeWithEightWritesInFlight);
+        }
+    }
+
+    fn open_calls(&self) -> impl Iterator<Item = &TrackedCall<'h>> {
+        self.calls.values().filter(|call| call.is_open)
+    }
+
+    /// Returns the in-flight calls with which `user` changes auth.
+    fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
+        let is_users_change = |call: &TrackedCall<'_>| {
+            call.is_open && changes_auth(call.op) && call.token_user(&self.calls) == Some(user)
+        };
+        let calls = self.calls.iter();
+        calls
+            .filter(|(_, call)| is_users_change(call))
+            .map(|(number, _)| *number)
+            .collect()
+    }
+
+    /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that `before` permitted and the current
+    /// state denies.
+    fn revokes_many_writes(&self, before: &Accounts) -> bool {
+        let mut revoked: BTreeMap<&Text, usize> = BTreeMap::new();
+        for call in self.open_calls().filter(|call| is_write(call.op)) {
+            if let Some(user) = call.token_user(&self.calls)
+                && before.may(user, call.op)
+                && !self.accounts.may(user, call.op)
+            {
+                *revoked.entry(user).or_default() += 1;
+            }
+        }
+        revoked.values().any(|count| *count >= WRITES_IN_FLIGHT)
+    }
+}
+
+/// Whether the call changes keys, leases, membership, alarms or auth.
+fn is_write(op: &Op) -> bool {
+    match op {
+        Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Delete { .. }
+        | Op::LeaseGrant { .. }
+        | Op::LeaseRevoke { .. }
+        | Op::LeaseKeepAlive { .. }
+        | Op::MemberAdd { .. }
+        | Op::MemberRemove { .. }
+        | Op::MemberPromote { .. }
+        | Op::Compact { .. }
+        | Op::AlarmRaise { .. }
+        | Op::AlarmDisarm { .. } => true,
+        Op::Txn {
+            success, failure, ..
+        } => success.iter().chain(failure).any(is_write),
+        op => changes_auth(op),
+    }
+}
+
+/// Whether the call is a one-shot read that needs authentication while auth is enabled.
+fn is_protected_read(op: &Op) -> bool {
+    let is_other = matches!(
+        op,
+        Op::Login { .. }
+            | Op::AuthStatus {}
+            | Op::Watch { .. }
+            | Op::WatchWith { .. }
+            | Op::Lock { .. }
+            | Op::Unlock { .. }
+            | Op::Campaign { .. }
+            | Op::Proclaim { .. }
+            | Op::Resign { .. }
+            | Op::MoveLeader { .. }
+            | Op::Defragment {}
+            | Op::V2 { .. }
+    );
+    !is_write(op) && !is_other
+}
+
+/// Whether the call changes users, roles or the auth setting.
+fn changes_auth(op: &Op) -> bool {
+    match op {
+        Op::AuthEnable {}
+        | Op::AuthDisable {}
+        | Op::UserAdd { .. }
+        | Op::UserDelete { .. }
+        | Op::ChangePassword { .. }
+        | Op::GrantRole { .. }
+        | Op::RevokeRole { .. }
+        | Op::RoleAdd { .. }
+        | Op::RoleDelete { .. }
+        | Op::GrantPermission { .. }
+        | Op::RevokePermission { .. } => true,
+        Op::Login { .. }
+        | Op::AuthStatus {}
+        | Op::UserGet { .. }
+        | Op::UserList {}
+        | Op::RoleGet { .. }
+        | Op::RoleList {}
+        | Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Observe { .. }
+        | Op::Status {}
+        | Op::Snapshot {}
+        | Op::Health { .. }
+        | Op::Leader { .. }
+        | Op::Delete { .. }
+        | Op::Txn { .. }
+        | Op::LeaseGrant { .. }
+        | Op::LeaseRevoke { .. }
+        | Op::LeaseKeepAlive { .. }
+        | Op::LeaseTimeToLive { .. }
+        | Op::Leases {}
+        | Op::Lock { .. }
+        | Op::Unlock { .. }
+        | Op::Campaign { .. }
+        | Op::Proclaim { .. }
+        | Op::Resign { .. }
+        | Op::MemberAdd { .. }
+        | Op::MemberRemove { .. }
+        | Op::MemberPromote { .. }
+        | Op::Compact { .. }
+        | Op::AlarmRaise { .. }
+        | Op::AlarmDisarm { .. }
+        | Op::MemberList { .. }
+        | Op::Alarms {}
+        | Op::MoveLeader { .. }
+        | Op::Defragment {}
+        | Op::V2 { .. }
+        | Op::Watch { .. }
+        | Op::WatchWith { .. } => false,
+    }
+}

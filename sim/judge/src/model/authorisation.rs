@@ -1,0 +1,128 @@
+//! Authorises calls. The checks run in this order: auth setting, identity, validity of the credential, a JWT's auth
+//! revision, permission.
+
+use super::accounts::Accounts;
+use super::refusal::Refusal;
+use super::span::Span;
+use super::{Caller, ReferenceModel};
+use crate::record::Op;
+
+impl ReferenceModel {
+    /// Checks that `caller` is authorised for `op`.
+    pub(super) fn authorise(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
+        if !self.accounts.is_enabled() || matches!(op, Op::AuthStatus {}) {
+            return Ok(());
+        }
+        let (login, is_valid) = match caller {
+            Caller::Anonymous => return Err(Refusal::UserEmpty),
+            Caller::Bearer { login } => (login, self.is_token_valid(login)),
+            Caller::Waiter { login } => (login, self.is_of_current_epoch(login)),
+        };
+        let token = self
+            .token(login)
+            .filter(|_| is_valid)
+            .ok_or(Refusal::InvalidToken)?;
+        // Only a certificate can name a user that does not exist.
+        if self.accounts.user(&token.user).is_none()
+            && !touches_keys(op)
+            && !needs_identity_only(op)
+        {
+            return Err(Refusal::UserNotFound);
+        }
+        // A call that uses a lease also touches the keys attached to that lease.
+        let expanded = &*self.keys.with_leased_keys(op);
+        let is_stale = matches!(caller, Caller::Bearer { .. })
+            && token
+                .claim
+                .is_some_and(|claim| claim < self.accounts.revision());
+        if is_stale && self.needs_current_revision(&token.user, op, expanded) {
+            Err(Refusal::OldRevision)
+        } else if self.accounts.may(&token.user, expanded) {
+            Ok(())
+        } else {
+            Err(Refusal::PermissionDenied)
+        }
+    }
+
+    /// Whether a JWT must claim the current auth revision for `op`. Every call for keys requires that. A lease call
+    /// requires it only if it touches keys and the user is not an administrator.
+    fn needs_current_revision(&self, user: &str, op: &Op, expanded: &Op) -> bool {
+        match op {
+            Op::LeaseGrant { .. }
+            | Op::LeaseRevoke { .. }
+            | Op::LeaseKeepAlive { .. }
+            | Op::LeaseTimeToLive { .. }
+            | Op::Leases {} => {
+                let touches = matches!(expanded, Op::Txn { success, .. } if !success.is_empty());
+                touches && !self.accounts.is_admin(user)
+            }
+            Op::Leader { .. } | Op::Observe { .. } => true,
+            op => op.is_data() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. }),
+        }
+    }
+}
+
+/// Whether the call concerns keys or leases.
+fn touches_keys(op: &Op) -> bool {
+    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
+}
+
+/// Whether the call needs an authenticated caller but no permission. This applies to calls that inspect the cluster.
+fn needs_identity_only(op: &Op) -> bool {
+    matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
+}
+
+impl Accounts {
+    /// Whether `user` has the permission for `op` while auth is enabled.
+    pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
+        match op {
+            Op::AuthStatus {} | Op::Login { .. } => true,
+            _ if needs_identity_only(op) => true,
+            // The accounts do not know which keys are attached to a lease. `Keyspace::with_leased_keys` adds those keys.
+            Op::LeaseGrant { .. }
+            | Op::LeaseRevoke { .. }
+            | Op::LeaseKeepAlive { .. }
+            | Op::LeaseTimeToLive { .. }
+            | Op::Leases {} => true,
+            Op::UserGet { user: other } if other == user => self.user(user).is_some(),
+            Op::RoleGet { role } if self.holds(user, role) => true,
+            Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
+                self.allows(user, false, &Span::new(key, range_end))
+            }
+            _ if op.is_data() => self.may_touch(user, op),
+            _ => self.is_admin(user),
+        }
+    }
+
+    /// Whether `user` has the permission for every key in the key-value call `op`. Both branches of a transaction
+    /// count, because the response would otherwise reveal the result of its comparisons.
+    fn may_touch(&self, user: &str, op: &Op) -> bool {
+        let may_read = |key: &str, end: &str| self.allows(user, false, &Span::new(key, end));
+        let may_write = |key: &str, end: &str| self.allows(user, true, &Span::new(key, end));
+        match op {
+            Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
+                may_read(key, range_end)
+            }
+            Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
+                may_write(key, "") && (!prev_kv || may_read(key, ""))
+            }
+            Op::Delete {
+                key,
+                range_end,
+                prev_kv,
+            } => may_write(key, range_end) && (!prev_kv || may_read(key, range_end)),
+            Op::Txn {
+                compare,
+                success,
+                failure,
+            } => {
+                let mut ops = success.iter().chain(failure);
+                compare
+                    .iter()
+                    .all(|compare| may_read(&compare.key, compare.range_end()))
+                    && ops.all(|op| self.may_touch(user, op))
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Compares a recorded response with the one that the model expects.
+
+use crate::record::{Op, Reply};
+
+/// Whether the recorded and the expected response to `op` are equivalent.
+///
+/// The header revision must match for every key-value call. For auth calls, the history may omit it.
+pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
+    match op {
+        Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Delete { .. }
+        | Op::Txn { .. } => {
+            actual.revision == expected.revision && has_same_content(actual, expected)
+        }
+        // The watch check covers the events that follow the watch's creation.
+        Op::WatchWith { .. } | Op::Status {} => actual.revision == expected.revision,
+        // The observer check covers the leaders in the response.
+        Op::Observe { .. } => true,
+        // Histories from earlier releases list no members, and the client-only search does not know the membership.
+        Op::MemberList { serializable }
+            if expected.names.is_empty() || actual.names.is_empty() && !serializable =>
+        {
+            actual.revision == 0 || actual.revision == expected.revision
+        }
+        _ => {
+            let is_same_revision = actual.revision == 0 || actual.revision == expected.revision;
+            is_same_revision && has_same_content(actual, expected)
+        }
+    }
+}
+
+/// Whether two lease TTLs match. The minimum TTL depends on the members' configuration, so a member may grant more than
+/// was requested.
+fn is_same_ttl(actual: Option<i64>, expected: Option<i64>) -> bool {
+    match (actual, expected) {
+        (Some(actual), Some(expected)) if expected > 0 => actual >= expected,
+        _ => actual == expected,
+    }
+}
+
+fn has_same_content(actual: &Reply, expected: &Reply) -> bool {
+    // etcd's rules define which permissions a role lists, but not the order of those with equal keys.
+    let sorted = |reply: &Reply| {
+        let mut permissions = reply.permissions.clone();
+        permissions.sort();
+        permissions
+    };
+    actual.kvs == expected.kvs
+        && actual.count == expected.count
+        && actual.succeeded == expected.succeeded
+        && actual.names == expected.names
+        && actual.auth == expected.auth
+        && is_same_ttl(actual.ttl, expected.ttl)
+        && sorted(actual) == sorted(expected)
+        && actual.responses.len() == expected.responses.len()
+        && actual
+            .responses
+            .iter()
+            .zip(&expected.responses)
+            .all(|(actual, expected)| has_same_content(actual, expected))
+}

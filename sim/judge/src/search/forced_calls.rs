@@ -1,0 +1,85 @@
+//! Finds auth changes of unknown outcome that must have taken effect, and the event by which they did.
+//!
+//! Each relevant slice is searched without the change. If the slice then has no valid order, the change is required.
+//! This leaves fewer optional calls, whose choices are the main cost of the search.
+
+use super::order::{OrderResult, OrderSearch};
+use super::problem::{ForcedCalls, OrderConstraints, OrderProblem};
+use super::slice::AuthSlice;
+use super::state::SearchScope;
+use crate::linearizability::Budget;
+
+/// Budget of one trial search. A trial that exceeds it proves nothing.
+const TRIAL_BUDGET: Budget = Budget {
+    steps: 5_000,
+    states: usize::MAX,
+};
+
+impl ForcedCalls {
+    /// Tests for every optional auth change whether some slice requires it.
+    pub(super) fn find<'h>(
+        constraints: &OrderConstraints<'_, 'h>,
+        slices: &[AuthSlice<'h>],
+    ) -> ForcedCalls {
+        let mut forced = ForcedCalls::default();
+        let whole = OrderProblem::new(constraints, SearchScope::Whole);
+        for id in &whole.optional {
+            let op = whole.call(*id).op;
+            if whole.twin[*id].is_some() {
+                continue; // The call is tried only after its identical predecessor.
+            }
+            for slice in slices.iter().filter(|slice| slice.is_affected_by(op)) {
+                let part = OrderProblem::new(constraints, SearchScope::Slice(slice));
+                if let Some(by) = forced.needed_by(part, *id) {
+                    let known = forced.by.entry(*id).or_insert(by);
+                    *known = by.min(*known);
+                }
+            }
+        }
+        forced
+    }
+
+    /// Returns the event before which the call `id` must take effect for the slice to have an order, or `None` if the
+    /// call is not needed.
+    fn needed_by(&mut self, mut part: OrderProblem<'_, '_, '_>, id: usize) -> Option<usize> {
+        let mut without = vec![id];
+        for other in &part.optional {
+            if part.twin[*other].is_some_and(|twin| without.contains(&twin)) {
+                without.push(*other);
+            }
+        }
+        part.optional.retain(|other| !without.contains(other));
+        if self.has_order(&part) {
+            return None;
+        }
+        // Bisect for the shortest prefix of the slice that needs the call. Calls that end later become optional.
+        let mut ends: Vec<usize> = part.required.iter().map(|id| part.ended(*id)).collect();
+        ends.sort_unstable();
+        let (required, optional) = (part.required.clone(), part.optional.clone());
+        let (mut low, mut high) = (0, ends.len() - 1);
+        while low < high {
+            let middle = low.midpoint(high);
+            let is_early = |id: &usize| part.constraints.ended(*id) <= ends[middle];
+            let (early, late): (Vec<usize>, Vec<usize>) =
+                required.iter().partition(|id| is_early(id));
+            part.required = early;
+            part.optional.clone_from(&optional);
+            part.optional.extend(late);
+            let constraints = part.constraints;
+            part.optional.sort_by_key(|id| constraints.calls[*id].sent);
+            if self.has_order(&part) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Some(ends[high])
+    }
+
+    fn has_order(&mut self, part: &OrderProblem<'_, '_, '_>) -> bool {
+        let mut search = OrderSearch::new(part, &[], TRIAL_BUDGET);
+        let found = search.run();
+        self.steps += search.steps();
+        !matches!(found, OrderResult::NoOrder(_))
+    }
+}

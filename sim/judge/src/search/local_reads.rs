@@ -1,0 +1,105 @@
+//! Checks serializable reads against an order that the search found.
+//!
+//! Each read must show a state that the order reaches before the read returns, and no member may go back to a state
+//! older than one it has already served. A read that does not fit proves no violation, because another order might
+//! explain it.
+
+use super::calls::ObservedCall;
+use super::solve::{SolveResult, solve};
+use super::state::{SearchScope, SearchState, StepResult};
+use crate::linearizability::Budget;
+use std::collections::BTreeMap;
+
+/// Number of unexplained reads that are added to the search one at a time. After that, all remaining reads are added at
+/// once.
+const SINGLE_MAX: usize = 8;
+
+/// Returns the first serializable read that `order` does not explain, unless another order is found that explains all
+/// reads.
+///
+/// Concurrent calls can be ordered either way, and a read can reveal which came first. An unexplained read is therefore
+/// added to the search, which then runs again. The read may be placed anywhere before its return and after the calls
+/// that its member had already answered.
+pub(super) fn find_unexplained_read(
+    calls: &mut [ObservedCall<'_>],
+    order: &[usize],
+    budget: Budget,
+) -> Option<usize> {
+    let first = first_mismatch(calls, order)?;
+    let mut read = first;
+    for number in 0.. {
+        if number < SINGLE_MAX && !calls[read].is_placed_read {
+            calls[read].is_placed_read = true;
+        } else if calls.iter().any(|call| call.is_local()) {
+            let reads = calls.iter_mut().filter(|call| call.is_local());
+            reads.for_each(|call| call.is_placed_read = true);
+        } else {
+            break;
+        }
+        let SolveResult::Order(order) = solve(calls, |_| true, budget) else {
+            break;
+        };
+        read = first_mismatch(calls, &order)?;
+    }
+    Some(first)
+}
+
+/// A call that a member answered: the index of its return event, and the number of ordered calls whose effects it
+/// showed.
+type AnsweredAt = (usize, usize);
+
+/// Returns the first serializable read that matches no state of the order, or is placed before a state that its member
+/// had already served.
+fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> {
+    let mut states = vec![SearchState::default()];
+    for id in order {
+        let last = states.last()?;
+        let next = match last.step(&calls[*id], SearchScope::Whole) {
+            StepResult::Changed(next) => next,
+            StepResult::Unchanged | StepResult::Invalid => last.clone(),
+        };
+        states.push(next);
+    }
+    // `reached[n]` is the latest send event among the first `n` calls of the order.
+    let mut reached = vec![0];
+    for id in order {
+        let so_far = reached.last().copied().unwrap_or(0);
+        reached.push(calls[*id].sent.max(so_far));
+    }
+    let mut by_member: BTreeMap<u64, Vec<AnsweredAt>> = BTreeMap::new();
+    // A member has applied a call before it answers it.
+    for (position, id) in (1..).zip(order) {
+        let call = &calls[*id];
+        if call.is_answered() {
+            let answered = by_member.entry(call.member).or_default();
+            answered.push((call.ended, position));
+        }
+    }
+    let positions: BTreeMap<usize, usize> = order.iter().copied().zip(1..).collect();
+    for (id, call) in calls.iter().enumerate() {
+        if !call.op.is_local() || !call.is_answered() {
+            continue;
+        }
+        let earlier = by_member.entry(call.member).or_default();
+        let before = earlier.iter().filter(|(ended, _)| *ended < call.sent);
+        let from = before.map(|(_, position)| *position).max().unwrap_or(0);
+        if let Some(position) = positions.get(&id) {
+            if *position < from {
+                return Some(id);
+            }
+            continue;
+        }
+        let upto = reached.partition_point(|sent| *sent < call.ended);
+        let fits = |position: &usize| {
+            !matches!(
+                states[*position].step(call, SearchScope::Whole),
+                StepResult::Invalid
+            )
+        };
+        match (from..upto).find(fits) {
+            Some(position) => earlier.push((call.ended, position)),
+            None => return Some(id),
+        }
+    }
+    None
+}

@@ -1,0 +1,159 @@
+//! Tests that pruning and inference never discard a valid order. The search must be able to follow the order in which
+//! the fake cluster decided the calls.
+
+use super::super::Budget;
+use super::super::order::{OrderResult, OrderSearch};
+use super::super::problem::{ForcedCalls, OrderConstraints, OrderProblem};
+use super::super::slice::AuthSlice;
+use super::super::state::SearchScope;
+use super::super::{SearchOutcome, calls, find_order};
+use crate::search::workload::{WorkloadParams, generate, generate_with_order};
+
+const BUDGET: Budget = Budget {
+    steps: 2_000_000,
+    states: 100_000,
+};
+
+/// Asserts that the search does not prune the order in which the generator decided the calls.
+fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
+    let (history, order) = generate_with_order(seed, params);
+    let calls = calls::read(&history).unwrap();
+    let mut constraints = OrderConstraints::new(&calls, |_| true).unwrap();
+    let slices = AuthSlice::all(&calls);
+    let forced = ForcedCalls::find(&constraints, &slices);
+    constraints.apply_forced(&forced);
+    let parts: Vec<OrderProblem<'_, '_, '_>> = slices
+        .iter()
+        .map(|slice| OrderProblem::new(&constraints, SearchScope::Slice(slice)))
+        .collect();
+    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let index_of = |number: &u64| calls.iter().position(|call| call.number == *number);
+    let order: Vec<usize> = order.iter().filter_map(index_of).collect();
+    let followed = OrderSearch::new(&whole, &parts, BUDGET).follow(&order);
+    assert_eq!(followed, Ok(()), "seed {seed}");
+}
+
+#[test]
+fn actual_order_is_never_pruned() {
+    for seed in 1..=12 {
+        for unknown_percent in [0, 20, 40] {
+            let params = WorkloadParams {
+                clients: 8,
+                calls: 250,
+                unknown_percent,
+                wrong: false,
+            };
+            assert_actual_order_is_not_pruned(seed, params);
+        }
+    }
+}
+
+#[test]
+fn actual_order_is_never_pruned_with_a_third_of_responses_lost() {
+    for seed in 1..=6 {
+        let params = WorkloadParams {
+            clients: 16,
+            calls: 800,
+            unknown_percent: 33,
+            wrong: false,
+        };
+        assert_actual_order_is_not_pruned(seed, params);
+    }
+}
+
+#[test]
+fn randomised_search_agrees_with_heuristic_search() {
+    let (mut ordered, mut impossible) = (0, 0);
+    for seed in 1..=60 {
+        let params = WorkloadParams {
+            clients: 4,
+            calls: 40,
+            unknown_percent: 25,
+            wrong: seed % 2 == 0,
+        };
+        let history = generate(seed, params);
+        let calls = calls::read(&history).unwrap();
+        let Ok(constraints) = OrderConstraints::new(&calls, |_| true) else {
+            continue;
+        };
+        let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+        let plain = OrderSearch::new(&whole, &[], BUDGET).run();
+        for attempt in 1..=5 {
+            let varied = OrderSearch::new(&whole, &[], BUDGET)
+                .randomised(attempt)
+                .run();
+            match (&plain, &varied) {
+                (OrderResult::Order(_), OrderResult::Order(_)) => ordered += 1,
+                (OrderResult::NoOrder(_), OrderResult::NoOrder(_)) => impossible += 1,
+                other => panic!("seed {seed}, attempt {attempt}: {other:?}"),
+            }
+        }
+    }
+    assert!(ordered >= 100 && impossible >= 20, "{ordered} {impossible}");
+}
+
+/// Each seed needs a different inference to be decided: listed roles, necessary deletions, grants that increment the
+/// auth revision, or the order of revisions within a slice.
+#[test]
+fn large_histories_with_a_third_of_responses_lost_are_decided() {
+    for seed in [3, 10, 12] {
+        let mut params = WorkloadParams {
+            clients: 16,
+            calls: 2_000,
+            unknown_percent: 33,
+            wrong: false,
+        };
+        let outcome = find_order(&generate(seed, params), BUDGET);
+        assert_eq!(outcome, SearchOutcome::Ordered, "seed {seed}");
+        params.wrong = true;
+        let outcome = find_order(&generate(seed, params), BUDGET);
+        assert!(
+            matches!(outcome, SearchOutcome::Impossible(_)),
+            "seed {seed}: {outcome:?}"
+        );
+    }
+}
+
+#[test]
+fn correct_histories_are_never_reported_as_violations() {
+    let mut ordered = 0;
+    for seed in 1..=30 {
+        let params = WorkloadParams {
+            clients: 6,
+            calls: 150,
+            unknown_percent: 25,
+            wrong: false,
+        };
+        match find_order(&generate(seed, params), BUDGET) {
+            SearchOutcome::Ordered => ordered += 1,
+            SearchOutcome::Open { .. } => {}
+            other => panic!("seed {seed}: {other:?}"),
+        }
+    }
+    assert!(ordered >= 29, "{ordered}");
+}
+
+#[test]
+fn wrongly_allowed_put_is_found_and_explained() {
+    let mut found = 0;
+    for seed in 1..=10 {
+        let params = WorkloadParams {
+            clients: 8,
+            calls: 300,
+            unknown_percent: 25,
+            wrong: true,
+        };
+        if let SearchOutcome::Impossible(explanation) = find_order(&generate(seed, params), BUDGET)
+        {
+            assert!(!explanation.calls.is_empty());
+            // An explanation lists at most 40 calls.
+            let listed = explanation.calls.len().min(40);
+            assert!(
+                explanation.lines.len() > listed,
+                "seed {seed}: {explanation:#?}"
+            );
+            found += 1;
+        }
+    }
+    assert!(found >= 9, "{found}");
+}

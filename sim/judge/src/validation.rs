@@ -1,0 +1,305 @@
+//! Validates the order of the events in a history.
+//!
+//! A history whose events are out of order describes an impossible run, so it is rejected at the first such event and
+//! is never checked. The file reader runs this validation and adds the position. The checker runs it for histories
+//! built in memory.
+
+use crate::dense_map::DenseMap;
+use crate::record::{Applied, Event, Header, Messages, Op, Signed, What};
+use crate::text::Text;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Display, Formatter};
+
+/// Reason why an event cannot follow the preceding events.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct InvalidEvent {
+    /// Error message.
+    pub(crate) what: String,
+    /// Name of the offending field of the event.
+    pub(crate) field: &'static str,
+}
+
+impl Display for InvalidEvent {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)
+    }
+}
+
+fn invalid<T>(field: &'static str, what: String) -> Result<T, InvalidEvent> {
+    Err(InvalidEvent { what, field })
+}
+
+/// State of a call that has been sent.
+#[derive(Debug)]
+struct SentCall {
+    client: Text,
+    member: u64,
+    /// Whether other calls may present a token from this call: it is a login, or a JWT was signed using its response.
+    gives_token: bool,
+    has_ended: bool,
+}
+
+/// Validates each event of a history against the events before it.
+#[derive(Debug)]
+pub(crate) struct EventValidator {
+    /// Number of members, which are numbered from 1. Zero disables the member checks; a history file never has zero.
+    members: u64,
+    last_us: u64,
+    calls: DenseMap<SentCall>,
+    /// The pending call of each client.
+    waiting: BTreeMap<Text, u64>,
+    /// Call numbers by request id.
+    proposals: BTreeMap<u64, u64>,
+    /// Request ids of entries that were applied without an earlier `Proposed` event.
+    unproposed: BTreeSet<u64>,
+    /// Highest index that any member has applied. Only the first application of an entry is recorded here.
+    applied: u64,
+    /// Log indices of logins that any member has applied.
+    logins: BTreeSet<u64>,
+}
+
+impl EventValidator {
+    /// Creates a validator that has seen no events.
+    pub(crate) fn new(header: &Header) -> EventValidator {
+        EventValidator {
+            members: header.members,
+            last_us: 0,
+            calls: DenseMap::default(),
+            waiting: BTreeMap::new(),
+            proposals: BTreeMap::new(),
+            unproposed: BTreeSet::new(),
+            applied: 0,
+            logins: BTreeSet::new(),
+        }
+    }
+
+    /// Validates the next event and records it.
+    ///
+    /// # Errors
+    /// Returns an error if the event cannot follow the preceding events.
+    pub(crate) fn validate(&mut self, event: &Event) -> Result<(), InvalidEvent> {
+        let Event { at_us, what } = event;
+        if *at_us < self.last_us {
+            let last = self.last_us;
+            let what =
+                format!("time goes back: {at_us} µs after {last} µs; the events are not in order");
+            return invalid("at_us", what);
+        }
+        self.last_us = *at_us;
+        self.check_member(what)?;
+        match what {
+            What::Invoke { .. } => self.on_invoke(what),
+            What::Return { call, .. } => self.on_return(*call),
+            What::Proposed {
+                member,
+                call,
+                request_id,
+            } => self.on_proposed(*member, *call, *request_id),
+            What::Served { member, call, .. } => self
+                .sent_call(*call, "is answered")?
+                .check_handled_by(*call, *member),
+            What::Applied(applied) => self.on_applied(applied),
+            What::Signed(signed) => self.on_signed(signed),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_member(&self, what: &What) -> Result<(), InvalidEvent> {
+        let member = match what {
+            What::Invoke { member, .. }
+            | What::Proposed { member, .. }
+            | What::Served { member, .. }
+            | What::Started { member, .. }
+            | What::Truncated { member, .. }
+            | What::SnapshotSent { member, .. }
+            | What::Compared { member, .. }
+            | What::Clock { member, .. }
+            | What::Role { member, .. }
+            | What::Probe { member, .. } => *member,
+            What::Applied(applied) => applied.member,
+            What::Installed(installed) => installed.member,
+            What::Messages { messages } => return self.check_messages(messages),
+            What::Return { .. }
+            | What::Fault { .. }
+            | What::Certified { .. }
+            | What::Signed(_)
+            | What::Healed
+            | What::Over { .. } => return Ok(()),
+        };
+        let members = self.members;
+        if members == 0 || (1..=members).contains(&member) {
+            return Ok(());
+        }
+        let what = format!("member {member}: the header says that there are {members}, from 1");
+        invalid("member", what)
+    }
+
+    fn check_messages(&self, messages: &[Messages]) -> Result<(), InvalidEvent> {
+        let members = self.members;
+        let is_unknown = |member: &u64| members != 0 && !(1..=members).contains(member);
+        let named = messages.iter().flat_map(|group| [group.from, group.to]);
+        match named.clone().find(is_unknown) {
+            None => Ok(()),
+            Some(member) => {
+                let what = format!(
+                    "a message of member {member}: the header says that there are {members}, from 1"
+                );
+                invalid("messages", what)
+            }
+        }
+    }
+
+    fn on_invoke(&mut self, what: &What) -> Result<(), InvalidEvent> {
+        let What::Invoke {
+            call,
+            client,
+            member,
+            token,
+            op,
+        } = what
+        else {
+            return Ok(());
+        };
+        if self.calls.contains_key(call) {
+            return invalid("call", format!("call {call} is sent a second time"));
+        }
+        if let Some(login) = token {
+            self.check_token(*call, *login)?;
+        }
+        if has_non_kv_op(op) {
+            let what = format!("the transaction of call {call} holds more than data calls");
+            return invalid("op", what);
+        }
+        if let Op::LeaseGrant { lease: 0, .. } | Op::Lock { lease: 0, .. } = **op {
+            let what = format!("call {call} asks for a lease without an id");
+            return invalid("op", what);
+        }
+        if let Some(other) = self.waiting.insert(client.clone(), *call) {
+            let client = client.escape_debug();
+            let what = format!("{client} sends call {call} while it waits for call {other}");
+            return invalid("client", what);
+        }
+        let sent = SentCall {
+            client: client.clone(),
+            member: *member,
+            gives_token: matches!(**op, Op::Login { .. }),
+            has_ended: false,
+        };
+        self.calls.insert(*call, sent);
+        Ok(())
+    }
+
+    /// Checks that the call that issued a token has ended before the token is used.
+    fn check_token(&self, call: u64, login: u64) -> Result<(), InvalidEvent> {
+        let what = match self.calls.get(&login) {
+            Some(sent) if !sent.gives_token => {
+                format!("call {call} carries the token of call {login}, which is no login")
+            }
+            Some(sent) if sent.has_ended => return Ok(()),
+            Some(_) | None => {
+                format!("call {call} carries the token of call {login} before that has ended")
+            }
+        };
+        invalid("token", what)
+    }
+
+    /// Checks that the call has ended, because a JWT is signed using the call's response.
+    fn on_signed(&mut self, signed: &Signed) -> Result<(), InvalidEvent> {
+        let call = signed.call;
+        let sent = self.sent_call(call, "gives a signed token")?;
+        if !sent.has_ended {
+            let what = format!("call {call} gives a signed token before it has ended");
+            return invalid("call", what);
+        }
+        sent.gives_token = true;
+        Ok(())
+    }
+
+    fn on_return(&mut self, call: u64) -> Result<(), InvalidEvent> {
+        let sent = self.sent_call(call, "ends")?;
+        if sent.has_ended {
+            return invalid("call", format!("call {call} ends a second time"));
+        }
+        sent.has_ended = true;
+        let client = sent.client.clone();
+        self.waiting.remove(&client);
+        Ok(())
+    }
+
+    fn on_proposed(&mut self, member: u64, call: u64, request_id: u64) -> Result<(), InvalidEvent> {
+        self.sent_call(call, "is proposed")?
+            .check_handled_by(call, member)?;
+        if self.unproposed.contains(&request_id) {
+            let what = format!("request id {request_id} is proposed after it was applied");
+            return invalid("request_id", what);
+        }
+        match self.proposals.insert(request_id, call) {
+            Some(other) if other != call => {
+                let what =
+                    format!("request id {request_id} stands for call {other} and for call {call}");
+                invalid("request_id", what)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn on_applied(&mut self, applied: &Applied) -> Result<(), InvalidEvent> {
+        let request_id = applied.request_id;
+        let is_first = applied.index > self.applied;
+        self.applied = self.applied.max(applied.index);
+        if is_first && request_id != 0 && !self.proposals.contains_key(&request_id) {
+            self.unproposed.insert(request_id);
+        }
+        // An entry can refer to a token only after some member has applied the login that issued it.
+        let is_not_login = |note: &&u64| !self.logins.contains(note);
+        let named = applied.tokens.iter().map(|note| &note.login_index);
+        if let Some(login) = named.clone().find(is_not_login) {
+            let what = format!(
+                "index {} speaks of the token of index {login}, where no login was applied",
+                applied.index
+            );
+            return invalid("tokens", what);
+        }
+        if is_first && matches!(&*applied.kind, "login" | "authenticate") {
+            self.logins.insert(applied.index);
+        }
+        Ok(())
+    }
+
+    fn sent_call(&mut self, call: u64, verb: &str) -> Result<&mut SentCall, InvalidEvent> {
+        self.calls.get_mut(&call).ok_or_else(|| InvalidEvent {
+            what: format!("call {call} {verb} before it was sent"),
+            field: "call",
+        })
+    }
+}
+
+impl SentCall {
+    /// Checks that `member` is the member to which the call was sent.
+    fn check_handled_by(&self, call: u64, member: u64) -> Result<(), InvalidEvent> {
+        if member == self.member {
+            return Ok(());
+        }
+        let sent_to = self.member;
+        let what = format!("n{member} says that it took call {call}, which was sent to n{sent_to}");
+        invalid("member", what)
+    }
+}
+
+fn has_non_kv_op(op: &Op) -> bool {
+    let Op::Txn {
+        success, failure, ..
+    } = op
+    else {
+        return false;
+    };
+    success.iter().chain(failure).any(|op| match op {
+        Op::Put { .. }
+        | Op::PutWith { .. }
+        | Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::Delete { .. } => false,
+        Op::Txn { .. } => has_non_kv_op(op),
+        _ => true,
+    })
+}

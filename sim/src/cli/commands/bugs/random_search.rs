@@ -1,0 +1,66 @@
+//! Searches for a planted bug with generated plans, trying seeds in order until one detects it.
+
+use super::row::{BugLine, is_detected_by_expected_property};
+use crate::cli::args::BugsArgs;
+use crate::cli::checked_args::CheckedArgs;
+use gatehouse::planted::Bug;
+use gatehouse_sim::fuzz::{self, Profile};
+use gatehouse_sim::run::{Run, RunSpec, run_each};
+use gatehouse_sim::shrink::{LONGEST, after, shrink};
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Default seeds to try for each bug, about as many as a nightly run can spend on one bug.
+const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=10_000;
+
+/// Runs generated plans until one detects `bug`, the seeds are exhausted, or the time limit is reached.
+pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &CheckedArgs) -> BugLine {
+    let start = Instant::now();
+    let profile = Profile::showing(bug);
+    let seeds = bugs_args.seeds.given().unwrap_or(DEFAULT_SEEDS);
+    let first = *seeds.start();
+    let work = |number: usize| {
+        let seed = first + number as u64;
+        RunSpec {
+            plan: Arc::new(fuzz::plan(profile, seed)),
+            seed,
+            options: args.brief_options(Some(bug)),
+        }
+    };
+    let mut runs = 0;
+    let mut found: Option<Run> = None;
+    run_each(seeds.count(), work, args.jobs, |run| {
+        runs += 1;
+        if is_detected_by_expected_property(bug, &run) {
+            found = Some(run);
+        }
+        let is_timed_out = bugs_args
+            .minutes
+            .is_some_and(|time_limit| start.elapsed() >= time_limit);
+        if found.is_some() || is_timed_out {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    });
+    let seconds = start.elapsed().as_secs_f64();
+    let shrunk_ops = found.clone().filter(|_| bugs_args.shrink).and_then(|run| {
+        let plan = fuzz::plan(profile, run.seed);
+        let options = args.options(Some(bug));
+        let shrunk = shrink(&plan, run, &options, args.jobs, &after(LONGEST))?;
+        Some(shrunk.plan.calls())
+    });
+    let again = found
+        .as_ref()
+        .map(|run| format!("{} --profile {}", run.seed, profile.name()));
+    BugLine {
+        runs,
+        runs_found: usize::from(found.is_some()),
+        seeds_to_find: found.is_some().then_some(runs),
+        seconds_to_find: found.is_some().then_some(seconds),
+        shrunk_ops,
+        again,
+        ..BugLine::new(bug, found)
+    }
+}

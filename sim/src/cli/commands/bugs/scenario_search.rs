@@ -1,0 +1,105 @@
+//! Searches for a planted bug with the scenarios written for it. All requested seeds are run, to distinguish a bug that
+//! the first seed detects by luck from one that most seeds detect.
+
+use super::row::{BugLine, is_detected_by_expected_property};
+use crate::cli::args::SeedArgs;
+use crate::cli::checked_args::CheckedArgs;
+use crate::cli::commands::run::seeds;
+use gatehouse::planted::Bug;
+use gatehouse_sim::plan::scenarios::Scenario;
+use gatehouse_sim::run::{Run, RunSpec, run_all};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Runs every seed of the scenarios written for `bug`, without stopping at the first detection.
+pub(super) fn search(
+    bug: Bug,
+    scenarios: &[Scenario],
+    seed_args: &SeedArgs,
+    args: &CheckedArgs,
+) -> BugLine {
+    let start = Instant::now();
+    let options = args.brief_options(Some(bug));
+    let mut work = Vec::new();
+    for scenario in scenarios_for(bug, scenarios) {
+        for seed in seeds(seed_args, scenario) {
+            work.push(RunSpec {
+                plan: Arc::clone(&scenario.plan),
+                seed,
+                options: options.clone(),
+            });
+        }
+    }
+    let mut detected = Vec::with_capacity(work.len());
+    let mut found: Option<(Run, f64)> = None;
+    run_all(&work, args.jobs, |run| {
+        let is_detected = is_detected_by_expected_property(bug, &run);
+        detected.push(is_detected);
+        if found.is_none() && is_detected {
+            found = Some((run, start.elapsed().as_secs_f64()));
+        }
+        ControlFlow::Continue(())
+    });
+    let (found, seconds) = found.unzip();
+    BugLine {
+        seeds_to_find: runs_to_find(&detected),
+        runs: detected.len(),
+        runs_found: detected.iter().filter(|detected| **detected).count(),
+        median_runs_to_find: median_runs_to_find(&detected),
+        seconds_to_find: seconds,
+        ..BugLine::new(bug, found)
+    }
+}
+
+/// Returns the scenarios that list `bug` under `shows`, or all scenarios if none does.
+fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
+    let shows = |scenario: &&Scenario| {
+        scenario
+            .plan
+            .shows
+            .iter()
+            .any(|shown| Bug::named(&shown.bug).contains(&bug))
+    };
+    let chosen: Vec<&Scenario> = scenarios.iter().filter(shows).collect();
+    if chosen.is_empty() {
+        scenarios.iter().collect()
+    } else {
+        chosen
+    }
+}
+
+/// Returns the number of runs up to and including the first one that detected the bug.
+fn runs_to_find(detected: &[bool]) -> Option<usize> {
+    detected
+        .iter()
+        .position(|detected| *detected)
+        .map(|at| at + 1)
+}
+
+fn median_runs_to_find(detected: &[bool]) -> Option<usize> {
+    let from_each = (0..detected.len()).map(|from| runs_to_find(&detected[from..]));
+    // A starting point with no later detection counts as infinitely long.
+    let mut runs: Vec<usize> = from_each.map(|runs| runs.unwrap_or(usize::MAX)).collect();
+    runs.sort_unstable();
+    let median = runs.get(runs.len() / 2).copied()?;
+    (median != usize::MAX).then_some(median)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn median_runs_to_find_covers_every_starting_point() {
+        assert_eq!(median_runs_to_find(&[true, true, true]), Some(1));
+        // The five starting points need 3, 2, 1, 2 and 1 runs.
+        assert_eq!(
+            median_runs_to_find(&[false, false, true, false, true]),
+            Some(2)
+        );
+        assert_eq!(median_runs_to_find(&[true, false, false, false]), None);
+        assert_eq!(median_runs_to_find(&[]), None);
+        assert_eq!(runs_to_find(&[false, true]), Some(2));
+    }
+}

@@ -1,0 +1,65 @@
+//! Checks histories of other systems that were recorded by Jepsen.
+
+use crate::cli::checked_args::CheckedArgs;
+use crate::cli::commands::{CommandError, ExitStatus};
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{json_line, print_explanation};
+use gatehouse_judge::jepsen::{Object, Recording};
+use gatehouse_judge::verdict::VerdictKind;
+use serde::Serialize;
+use std::io::{Read, Write};
+use std::path::Path;
+
+/// JSON output line for one checked Jepsen history.
+#[derive(Serialize)]
+struct JepsenCheckLine<'l> {
+    history: &'l str,
+    format: &'l str,
+    model: &'l str,
+    verdict: VerdictKind,
+    property: Option<&'l str>,
+    ops: usize,
+    sentence: &'l str,
+    calls: &'l [u64],
+    explanation: &'l [String],
+}
+
+/// Checks the Jepsen history in `input`, which was opened from `file`, and prints the verdict.
+pub(super) fn check(
+    file: &Path,
+    input: impl Read,
+    object: Option<Object>,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let recording = Recording::read(file, input, object)?;
+    let verdict = recording.judge();
+    let (format, model) = (recording.format.name(), recording.object.name());
+    let (file, ops) = (file.display().to_string(), recording.len());
+    match args.format {
+        OutputFormat::Json => json_line(
+            out,
+            &JepsenCheckLine {
+                history: &file,
+                format,
+                model,
+                verdict: verdict.kind,
+                property: verdict.property.as_deref(),
+                ops,
+                sentence: &verdict.sentence,
+                calls: &verdict.calls,
+                explanation: &verdict.explanation,
+            },
+        )?,
+        OutputFormat::Text => {
+            let guessed = if object.is_none() { "taken for" } else { "as" };
+            let verdict_line = verdict.to_string();
+            writeln!(
+                out,
+                "{file}: {format}, {guessed} {model}, {ops} calls: {verdict_line}"
+            )?;
+            print_explanation(out, &verdict)?;
+        }
+    }
+    Ok((ExitStatus::of(verdict.kind), verdict.kind))
+}

@@ -1,0 +1,135 @@
+//! Checks histories in Gatehouse's own JSON lines format.
+
+use crate::cli::checked_args::CheckedArgs;
+use crate::cli::commands::{CommandError, ExitStatus};
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{json_line, print_explanation};
+use gatehouse::planted::Bug;
+use gatehouse_judge::history_file::{HistoryError, load_history_from};
+use gatehouse_judge::record::{Header, What};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Judgement, assess};
+use gatehouse_sim::plan::no_such_bug;
+use serde::Serialize;
+use std::io::{BufRead, Write};
+use std::path::Path;
+
+/// JSON output line for one checked Gatehouse history.
+#[derive(Serialize)]
+struct CheckLine<'c> {
+    scenario: &'c str,
+    seed: u64,
+    verdict: VerdictKind,
+    property: Option<&'c str>,
+    ops: usize,
+    bug: Option<&'c str>,
+    commit: Option<&'c str>,
+    staleness_ms: u64,
+    staleness_entries: u64,
+    sentence: &'c str,
+    calls: &'c [u64],
+    explanation: &'c [String],
+}
+
+/// Returns the field name and an error message if `header` names an unknown planted bug.
+fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
+    let slug = header.bug.as_deref()?;
+    Bug::named(slug)
+        .is_empty()
+        .then(|| ("bug", no_such_bug(slug)))
+}
+
+/// Whether a file that starts with `bytes` is meant to be a Gatehouse history: it looks like JSON lines, or is empty.
+pub(super) fn matches_prefix(bytes: &[u8]) -> bool {
+    // Some programs write a UTF-8 byte order mark.
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let mut non_blank = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
+    bytes.is_empty() || (non_blank.next(), non_blank.next()) == (Some(&b'{'), Some(&b'"'))
+}
+
+/// Returns the error for using `--model` with a Gatehouse history.
+pub(super) fn model_not_allowed_error(file: &Path) -> HistoryError {
+    HistoryError::Malformed {
+        file: file.to_owned(),
+        line: 1,
+        column: 1,
+        what: "a history of JSON lines is one of Gatehouse's own, and judged without --model"
+            .to_owned(),
+    }
+}
+
+/// Checks the Gatehouse history in `input`, which was opened from `file`, and prints the verdict.
+pub(super) fn check(
+    file: &Path,
+    input: impl BufRead,
+    is_only_file: bool,
+    args: &CheckedArgs,
+    out: &mut impl Write,
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let history = load_history_from(file, input, &unknown_bug)?;
+    let Judgement { verdict, staleness } = assess(&history);
+    let ops = history
+        .events
+        .iter()
+        .filter(|event| matches!(event.what, What::Invoke { .. }))
+        .count();
+    let header = &history.header;
+    match args.format {
+        OutputFormat::Json => json_line(
+            out,
+            &CheckLine {
+                scenario: &header.scenario,
+                seed: header.seed,
+                verdict: verdict.kind,
+                property: verdict.property.as_deref(),
+                ops,
+                bug: header.bug.as_deref(),
+                commit: header.commit.as_deref(),
+                staleness_ms: staleness.max_ms,
+                staleness_entries: staleness.max_entries,
+                sentence: &verdict.sentence,
+                calls: &verdict.calls,
+                explanation: &verdict.explanation,
+            },
+        )?,
+        OutputFormat::Text => {
+            if !is_only_file {
+                write!(out, "{}: ", file.display())?;
+            }
+            writeln!(
+                out,
+                "{} seed {}, {ops} calls: {}",
+                header.scenario, header.seed, verdict
+            )?;
+            print_explanation(out, &verdict)?;
+            if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {
+                writeln!(out, "this history does not show the planted bug {bug}")?;
+            }
+            if verdict.kind == VerdictKind::Ok && is_only_file {
+                let expected = "only `run` can check the scenario's own expectations";
+                let liveness_note = match history.end() {
+                    Some(_) => "",
+                    None => ", and whether all went on after the faults",
+                };
+                writeln!(out, "{expected}{liveness_note}")?;
+            }
+            if staleness.calls > 0 {
+                writeln!(
+                    out,
+                    "{} local reads were allowed after what allowed them had been taken: up to {} ms and {} entries after",
+                    staleness.calls, staleness.max_ms, staleness.max_entries
+                )?;
+            }
+            if let Some(commit) = &header.commit {
+                writeln!(out, "commit: {commit}")?;
+            }
+        }
+    }
+    // For a history with a planted bug, a violation is the expected result.
+    let exit = match (&header.bug, verdict.kind) {
+        (Some(_), VerdictKind::Violation) => ExitStatus::Expected,
+        (Some(_), VerdictKind::Ok) => ExitStatus::Violation,
+        (_, kind) => ExitStatus::of(kind),
+    };
+    Ok((exit, verdict.kind))
+}

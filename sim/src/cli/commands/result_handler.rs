@@ -1,0 +1,152 @@
+//! Handles each result of a fuzz session: prints it, stores it, and minimises the first few failing plans for each
+//! property.
+
+use super::run::RunReporter;
+use super::shrink::{ShrinkOutcome, not_reproduced_message, shrink_and_save};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::FuzzArgs;
+use crate::cli::checked_args::CheckedArgs;
+use crate::cli::report_directory::write_plan;
+use crate::cli::results_file::ResultsFile;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::fuzz::{self, Profile};
+use gatehouse_sim::run::Run;
+use gatehouse_sim::shrink::{LONGEST, after, can_shrink};
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::PathBuf;
+
+/// Maximum number of failing plans per property that a fuzz session minimises. Further ones most likely show the same
+/// bug.
+const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
+
+/// Handler for the results of a fuzz session.
+pub(super) struct FuzzResultHandler<'s> {
+    session: &'s FuzzArgs,
+    args: &'s CheckedArgs,
+    results: Option<ResultsFile>,
+    /// Returns whether the session should stop. Minimisation polls it too, so that the session stops promptly.
+    should_stop: &'s dyn Fn() -> bool,
+    /// Number of failing plans seen so far for each property.
+    failures_by_property: BTreeMap<Option<String>, u32>,
+}
+
+impl<'s> FuzzResultHandler<'s> {
+    /// Creates a handler that has seen no results yet.
+    pub(super) fn new(
+        session: &'s FuzzArgs,
+        args: &'s CheckedArgs,
+        results: Option<ResultsFile>,
+        should_stop: &'s dyn Fn() -> bool,
+    ) -> FuzzResultHandler<'s> {
+        FuzzResultHandler {
+            session,
+            args,
+            results,
+            should_stop,
+            failures_by_property: BTreeMap::new(),
+        }
+    }
+
+    /// Prints and stores the result of `run`. Minimises its plan if it is one of the first failures of its property.
+    ///
+    /// # Errors
+    /// Returns an error if stdout or the report directory cannot be written.
+    pub(super) fn handle<W: Write>(
+        &mut self,
+        report: &mut RunReporter<'_, W>,
+        run: &Run,
+    ) -> Result<(), CommandError> {
+        let history = report_run(report, run, self.session.profile)?;
+        // Record the result before minimising, so that the failure is not lost and a resumed session skips this seed
+        // even if minimisation goes wrong.
+        if let Some(results) = &mut self.results {
+            results.add(run, history.as_deref())?;
+        }
+        if self.session.no_shrink || run.bug.is_some() || !can_shrink(run) {
+            return Ok(());
+        }
+        let failures = self
+            .failures_by_property
+            .entry(run.verdict.property.clone());
+        let failures = failures.or_default();
+        *failures += 1;
+        if *failures > SHRINKS_PER_PROPERTY_MAX {
+            return Ok(());
+        }
+        let plan = fuzz::plan(self.session.profile, run.seed);
+        let is_timed_out = after(LONGEST);
+        match shrink_and_save(&plan, run, self.args, &|| {
+            is_timed_out() || (self.should_stop)()
+        }) {
+            Ok(ShrinkOutcome::Stored(stored)) => report.print_text(&stored.text(self.args))?,
+            Ok(ShrinkOutcome::NotReproduced(plan_file)) => {
+                report.warn(
+                    &not_reproduced_message(run, &plan_file),
+                    ExitStatus::Nondeterminism,
+                );
+            }
+            Err(failure) => {
+                let seed = run.seed;
+                let note = format!("the smaller plan of seed {seed} could not be kept: {failure}");
+                report.warn(&note, ExitStatus::Expected);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reports the result of `run` and, if it failed, writes its plan next to its history. Returns the path of the history
+/// if it was stored.
+///
+/// # Errors
+/// Returns an error if stdout or the report directory cannot be written.
+pub(super) fn report_run<W: Write>(
+    report: &mut RunReporter<'_, W>,
+    run: &Run,
+    profile: Profile,
+) -> Result<Option<PathBuf>, CommandError> {
+    let replay_args = format!("{} --profile {}", run.seed, profile.name());
+    let history = report.add_run(run, &replay_args)?;
+    if run.verdict.kind != VerdictKind::Ok
+        && let Some(history) = &history
+    {
+        write_plan(history, &fuzz::plan(profile, run.seed))?;
+    }
+    Ok(history)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Args, Command};
+    use clap::Parser as _;
+    use std::sync::Arc;
+
+    #[test]
+    fn unreproducible_failure_is_recorded_with_its_original_plan() {
+        let directory = tempfile::tempdir().unwrap();
+        let line = "gatehouse-sim fuzz --seed 1 --profile disk --report";
+        let line = line.split(' ').chain(directory.path().to_str());
+        let args = Args::try_parse_from(line).unwrap();
+        let checked = CheckedArgs::new(&args.options()).unwrap();
+        let Some(Command::Fuzz(session)) = args.command else {
+            panic!("a session was typed");
+        };
+        let plan = Arc::new(fuzz::plan(session.profile, 1));
+        let mut run = gatehouse_sim::run::run(&plan, 1, &checked.options(None));
+        assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
+        run.verdict.kind = VerdictKind::Violation;
+        let results = directory.path().join("runs.jsonl");
+        let (file, _) = ResultsFile::create(&results).unwrap();
+        let mut out = Vec::new();
+        let mut report = RunReporter::new(&checked, 1, None, &mut out).unwrap();
+        let mut handler = FuzzResultHandler::new(&session, &checked, Some(file), &|| true);
+        handler.handle(&mut report, &run).unwrap();
+        assert_eq!(report.finish().unwrap(), ExitStatus::Nondeterminism);
+        let recorded = ResultsFile::read(&results).unwrap();
+        assert_eq!(recorded[0].verdict, VerdictKind::Violation);
+        let plan_file = directory.path().join("fuzz-disk-1.toml");
+        assert_eq!(gatehouse_sim::plan::read(&plan_file).unwrap(), *plan);
+    }
+}

@@ -1,0 +1,64 @@
+//! Resolves the plan and seed arguments of the commands that take a single plan.
+
+use super::CommandError;
+use crate::cli::args::PlanArgs;
+use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::plan::scenarios::{self, Scenario};
+use std::path::{Path, PathBuf};
+
+/// Plan and seed selected on the command line.
+pub(crate) enum SelectedPlan {
+    /// A single scenario or plan file, with the seed if one is known.
+    Scenarios(Vec<Scenario>, Option<u64>),
+    /// A plan generated from a profile and a seed.
+    Generated(Profile, u64),
+}
+
+fn first_seed(scenario: &Scenario) -> u64 {
+    scenario.plan.seeds.first().copied().unwrap_or(1)
+}
+
+/// Resolves the arguments to a plan and a seed.
+///
+/// # Errors
+/// Returns an error if the arguments conflict or the plan does not exist.
+pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandError> {
+    let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
+    match (plan_args.what.parse::<u64>(), &plan_args.scenario) {
+        (Ok(_), _) if plan_args.seed.is_some() => {
+            usage("--seed belongs to a plan file; a bare seed says it already")
+        }
+        (Ok(seed), Some(name)) => Ok(SelectedPlan::Scenarios(
+            vec![scenarios::named(name)?],
+            Some(seed),
+        )),
+        (Ok(seed), None) => Ok(SelectedPlan::Generated(
+            plan_args.profile.unwrap_or(Profile::Default),
+            seed,
+        )),
+        (Err(_), Some(_)) => {
+            usage("--scenario belongs to a bare seed; a plan file says it already")
+        }
+        (Err(_), None) if plan_args.profile.is_some() => {
+            usage("--profile belongs to a bare seed; a plan file says everything")
+        }
+        // The argument looks like a seed, but is out of range or not a decimal number.
+        (Err(problem), None)
+            if plan_args
+                .what
+                .starts_with(|c: char| c.is_ascii_digit() || c == '-')
+                && !Path::new(&plan_args.what).exists() =>
+        {
+            usage(&format!(
+                "\"{}\" is neither a file nor a seed, 0 to {}: {problem}",
+                plan_args.what,
+                u64::MAX
+            ))
+        }
+        (Err(_), None) => {
+            let scenarios = scenarios::from_files(&[PathBuf::from(&plan_args.what)])?;
+            let seed = plan_args.seed.or_else(|| scenarios.first().map(first_seed));
+            Ok(SelectedPlan::Scenarios(scenarios, seed))
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! State shared by the clients and faults of one run: the plan, the cluster, the recorder and the step labels.
+
+use crate::run::cluster::{Cluster, connect};
+use crate::run::credentials::{jwt, password, tls};
+use crate::run::recorder::{self, Recorder};
+use gatehouse::platform::Channel;
+use gatehouse_clients::calls::RecordingClient;
+use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::labels::Labels;
+use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
+use gatehouse_clients::rng::Rng;
+use gatehouse_judge::record::{AuthStatus, Op, Signed, What};
+use std::sync::Arc;
+
+/// State shared by all clients and faults of one run.
+pub(crate) struct RunContext {
+    /// Plan being run: a scenario or a generated plan.
+    pub(crate) plan: Arc<Plan>,
+    /// Seed for every random choice that the plan leaves open.
+    pub(crate) seed: u64,
+    /// Simulated members and the network that connects them to each other and to the clients.
+    pub(crate) cluster: Cluster,
+    /// Recorder of the run's history.
+    pub(crate) recorder: Recorder,
+    /// Progress of labelled steps, which other steps and faults can wait for.
+    pub(crate) labels: Labels,
+}
+
+impl RunContext {
+    /// Creates a client called `name`. If the cluster uses TLS, the client's certificate has `user` as its CN.
+    pub(crate) fn caller(
+        self: &Arc<Self>,
+        name: impl Into<String>,
+        user: Option<&str>,
+    ) -> RecordingClient {
+        RecordingClient::new(&self.site(), name, user)
+    }
+
+    /// Returns this run as the [`ClientEnvironment`] trait object that clients use.
+    pub(crate) fn site(self: &Arc<Self>) -> Arc<dyn ClientEnvironment> {
+        Arc::clone(self) as Arc<dyn ClientEnvironment>
+    }
+
+    /// Resolves the selector `members` to one member number. For a list, `turn` is the round-robin position and is
+    /// incremented.
+    pub(crate) fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64 {
+        let size = self.cluster.size();
+        match members {
+            MemberSelector::One(member) => *member,
+            MemberSelector::Rotate(list) => {
+                let member = list[*turn % list.len()];
+                *turn += 1;
+                member
+            }
+            MemberSelector::Named(MemberRole::Any) => {
+                let any = 1..=size;
+                let any: Vec<u64> = any.filter(|member| self.is_eligible(*member)).collect();
+                rng.pick(&any).copied().unwrap_or(1)
+            }
+            MemberSelector::Named(MemberRole::Leader) => {
+                // Always use the RNG, so that later random values do not depend on whether there is a leader.
+                let any = rng.between(1, size);
+                self.recorder.leader().unwrap_or(any)
+            }
+            MemberSelector::Named(MemberRole::Follower) => {
+                let followers = self.followers();
+                rng.pick(&followers).copied().unwrap_or(1)
+            }
+            MemberSelector::Named(MemberRole::LastFollower) => {
+                self.followers().last().copied().unwrap_or(1)
+            }
+        }
+    }
+
+    /// Returns all eligible members except the leader. In a single-member cluster, returns that member.
+    fn followers(&self) -> Vec<u64> {
+        let leader = self.recorder.leader();
+        let all = (1..=self.cluster.size()).filter(|member| self.is_eligible(*member));
+        all.filter(|member| self.cluster.size() == 1 || leader != Some(*member))
+            .collect()
+    }
+
+    /// Whether `member` may be chosen as the target of a call or fault.
+    ///
+    /// In a plan without spares every member is eligible, because clients cannot know which are down. Otherwise the
+    /// member must have been added to the cluster and must not be out of service. A spare that starts before it is
+    /// added may wait for ever, and so would its clients.
+    fn is_eligible(&self, member: u64) -> bool {
+        let cluster = &self.plan.cluster;
+        let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();
+        cluster.spares == 0 || (has_been_added && !self.cluster.is_out_of_service(member))
+    }
+}
+
+impl ClientEnvironment for RunContext {
+    fn plan(&self) -> &Arc<Plan> {
+        &self.plan
+    }
+
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn labels(&self) -> &Labels {
+        &self.labels
+    }
+
+    fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
+        self.recorder.invoke(client, member, token, op)
+    }
+
+    fn event(&self, what: What) {
+        self.recorder.event(what);
+    }
+
+    fn unmet(&self, call: u64, sentence: String) {
+        self.recorder.unmet_expectation(call, sentence);
+    }
+
+    fn connect(&self, member: u64, certificate: Option<&str>) -> Channel {
+        let uses_tls = self.plan.cluster.tls;
+        connect(
+            &self.plan,
+            member,
+            uses_tls.then(|| tls::for_client(certificate)),
+        )
+    }
+
+    fn has_leader(&self) -> bool {
+        self.recorder.leader().is_some()
+    }
+
+    fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64 {
+        RunContext::choose(self, members, turn, rng)
+    }
+
+    fn id_of(&self, member: u64) -> Option<u64> {
+        self.recorder.raft_id(member)
+    }
+
+    fn peer_url(&self, member: u64) -> String {
+        recorder::peer_url(member)
+    }
+
+    fn password(&self, id: &str) -> String {
+        password::password(id)
+    }
+
+    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
+        jwt::decode(call, token, is_forged)
+    }
+
+    fn issue(&self, status: AuthStatus, issue: &ExternalJwt) -> Option<String> {
+        let config = self.plan.cluster.signed_tokens.as_ref();
+        config.map(|config| jwt::issue(config, status, issue))
+    }
+}

@@ -1,0 +1,296 @@
+//! Measures a history against the plan's expectations: the minimum counts that a run must reach before the verdict "ok"
+//! is meaningful, and the longest time that a retrying client may wait for a response.
+
+use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_judge::marks::Marks;
+use gatehouse_judge::record::{History, Op, Outcome, What};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Number of client calls in a run, by outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OutcomeCounts {
+    /// Number of logins that returned a token.
+    pub(crate) logins_ok: u64,
+    /// Number of logins that were rejected, not counting `Unavailable` errors.
+    pub(crate) logins_refused: u64,
+    /// Number of key-value calls that succeeded.
+    pub(crate) allowed: u64,
+    /// Number of calls that failed with `PermissionDenied`.
+    pub(crate) denied: u64,
+}
+
+/// Returns the client name, operation and outcome of every completed call in `history`.
+fn completed_calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outcome)> {
+    let mut pending = BTreeMap::new();
+    history
+        .events
+        .iter()
+        .filter_map(move |event| match &event.what {
+            What::Invoke {
+                call, client, op, ..
+            } => {
+                pending.insert(*call, (client.as_str(), &**op));
+                None
+            }
+            What::Return { call, outcome } => pending
+                .remove(call)
+                .map(|(client, op)| (client, op, outcome)),
+            _ => None,
+        })
+}
+
+impl OutcomeCounts {
+    /// Counts the outcomes of the calls made by the plan's clients. Calls of the set-up and of the liveness check are
+    /// ignored.
+    pub(crate) fn count(plan: &Plan, history: &History) -> OutcomeCounts {
+        let mut counts = OutcomeCounts::default();
+        for (client, op, outcome) in completed_calls(history) {
+            if !plan.clients.iter().any(|known| known.is_called(client)) {
+                continue;
+            }
+            let login = matches!(op, Op::Login { .. });
+            match outcome {
+                Outcome::Ok(_) if login => counts.logins_ok += 1,
+                Outcome::Refused { code, .. } if login && code != "Unavailable" => {
+                    counts.logins_refused += 1
+                }
+                Outcome::Ok(_) if op.is_data() => counts.allowed += 1,
+                Outcome::Refused { code, .. } if code == "PermissionDenied" => counts.denied += 1,
+                _ => {}
+            }
+        }
+        counts
+    }
+
+    /// Returns a message that lists every counter and coverage point below its minimum in `expect`, or `None` if all
+    /// minimums were reached.
+    pub(crate) fn shortfall(&self, expect: &RunExpectations, marks: &Marks) -> Option<String> {
+        let counts = [
+            ("logins that succeed", self.logins_ok, expect.logins_ok),
+            (
+                "logins that are refused",
+                self.logins_refused,
+                expect.logins_refused,
+            ),
+            ("allowed key-value calls", self.allowed, expect.allowed),
+            ("denied calls", self.denied, expect.denied),
+        ];
+        let coverage = expect.marks.iter().map(|(name, minimum)| {
+            (
+                name.as_str(),
+                marks.get(name).copied().unwrap_or(0),
+                *minimum,
+            )
+        });
+        let below_minimum: Vec<String> = counts
+            .into_iter()
+            .chain(coverage)
+            .filter(|(_, count, minimum)| count < minimum)
+            .map(|(name, count, minimum)| format!("{name}: {count} of at least {minimum}"))
+            .collect();
+        (!below_minimum.is_empty()).then(|| {
+            format!(
+                "the run saw too little to prove anything ({})",
+                below_minimum.join("; ")
+            )
+        })
+    }
+}
+
+/// A period in which a retrying client received no definite response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ResponseGap {
+    /// Name of the client.
+    pub(crate) client: String,
+    /// Number of the first call in the gap.
+    pub(crate) call: u64,
+    /// Length of the gap, in virtual time.
+    pub(crate) duration: Duration,
+}
+
+/// Returns the longest time that any retrying client waited for a definite response before the faults were healed.
+///
+/// A gap starts when a call is sent. It ends with the next success or `PermissionDenied`; other errors do not end it.
+pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ResponseGap> {
+    let mut client_by_call = BTreeMap::new();
+    let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    let mut longest: Option<ResponseGap> = None;
+    for event in &history.events {
+        match &event.what {
+            What::Invoke { call, client, .. }
+                if plan.clients.iter().any(|c| c.retry && c.is_called(client)) =>
+            {
+                client_by_call.insert(*call, client.as_str());
+                waiting.entry(client).or_insert((*call, event.at_us));
+            }
+            What::Return { call, outcome } => {
+                let Some(client) = client_by_call.remove(call) else {
+                    continue;
+                };
+                let Some((first, since)) = waiting.get(client).copied() else {
+                    continue;
+                };
+                let duration = Duration::from_micros(event.at_us - since);
+                if longest.as_ref().is_none_or(|gap| duration > gap.duration) {
+                    longest = Some(ResponseGap {
+                        client: client.to_owned(),
+                        call: first,
+                        duration,
+                    });
+                }
+                if is_definite_response(outcome) {
+                    waiting.remove(client);
+                }
+            }
+            What::Healed => break,
+            _ => {}
+        }
+    }
+    longest
+}
+
+fn is_definite_response(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Ok(_) => true,
+        Outcome::Refused { code, .. } => code == "PermissionDenied",
+        Outcome::Unknown { .. } => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::record::{Event, Header};
+
+    fn plan() -> Plan {
+        let text =
+            "version = 1\nname = \"t\"\n[[client]]\nname = \"c\"\nretry = true\nsteps = []\n";
+        toml::from_str(text).unwrap()
+    }
+
+    /// Builds a history of sequential calls by client `c` from `(start_ms, end_ms, outcome)` tuples.
+    fn history(calls: &[(u64, u64, Outcome)]) -> History {
+        let mut events = Vec::new();
+        for (at, (start, end, outcome)) in calls.iter().enumerate() {
+            let call = at as u64 + 1;
+            let op = Op::Get {
+                key: "k".into(),
+                range_end: String::new().into(),
+                serializable: false,
+                limit: 0,
+                revision: 0,
+                count_only: false,
+                in_parts: false,
+            };
+            let invoke = What::Invoke {
+                call,
+                client: "c".into(),
+                member: 1,
+                token: None,
+                op: Box::new(op),
+            };
+            events.push(Event {
+                at_us: start * 1000,
+                what: invoke,
+            });
+            events.push(Event {
+                at_us: end * 1000,
+                what: What::Return {
+                    call,
+                    outcome: outcome.clone(),
+                },
+            });
+        }
+        History {
+            header: Header::default(),
+            events,
+        }
+    }
+
+    fn ok() -> Outcome {
+        Outcome::Ok(Box::default())
+    }
+
+    fn refused(code: &str) -> Outcome {
+        Outcome::Refused {
+            code: code.into(),
+            message: String::new().into(),
+        }
+    }
+
+    fn unknown() -> Outcome {
+        Outcome::Unknown {
+            code: "Unavailable".into(),
+            message: String::new().into(),
+        }
+    }
+
+    #[test]
+    fn gap_spans_from_first_failed_call_to_next_definite_response() {
+        let rows = [
+            (vec![(0, 5, ok()), (100, 110, ok())], (2, 10)),
+            (
+                vec![
+                    (0, 5, ok()),
+                    (100, 300, unknown()),
+                    (350, 360, refused("Unavailable")),
+                    (400, 430, ok()),
+                ],
+                (2, 330),
+            ),
+            (
+                vec![
+                    (0, 5, unknown()),
+                    (100, 130, refused("PermissionDenied")),
+                    (200, 210, ok()),
+                ],
+                (1, 130),
+            ),
+        ];
+        for (calls, (call, ms)) in rows {
+            let gap = longest_gap(&plan(), &history(&calls)).unwrap();
+            assert_eq!(
+                gap,
+                ResponseGap {
+                    client: "c".into(),
+                    call,
+                    duration: Duration::from_millis(ms)
+                }
+            );
+        }
+    }
+
+    #[test]
+    fn shortfall_lists_every_count_below_its_minimum() {
+        let history = history(&[
+            (0, 1, ok()),
+            (2, 3, ok()),
+            (4, 5, refused("PermissionDenied")),
+            (6, 7, unknown()),
+        ]);
+        let counts = OutcomeCounts::count(&plan(), &history);
+        assert_eq!(
+            counts,
+            OutcomeCounts {
+                logins_ok: 0,
+                logins_refused: 0,
+                allowed: 2,
+                denied: 1
+            }
+        );
+        let mut expect = RunExpectations {
+            allowed: 2,
+            denied: 1,
+            ..RunExpectations::default()
+        };
+        assert_eq!(counts.shortfall(&expect, &Marks::new()), None);
+        expect.allowed = 3;
+        expect.marks.insert("commit-to-publish".into(), 1);
+        assert_eq!(
+            counts.shortfall(&expect, &Marks::new()).unwrap(),
+            "the run saw too little to prove anything (allowed key-value calls: 2 of at least 3; commit-to-publish: 0 \
+             of at least 1)"
+        );
+    }
+}

@@ -1,0 +1,30 @@
+//! Helpers for faults that are either undone after a duration or stay in effect.
+
+use crate::run::cluster::Cluster;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Calls `begin` on a member. If the fault has a duration, waits for it to pass and then calls `end`.
+pub(super) async fn with_member_fault(
+    cluster: &Cluster,
+    member: u64,
+    duration: Option<Duration>,
+    begin: impl FnOnce(&Cluster, u64),
+    end: impl FnOnce(&Cluster, u64),
+) {
+    begin(cluster, member);
+    if wait_for_end(duration).await {
+        end(cluster, member);
+    }
+}
+
+/// Sleeps for the duration of a fault and returns `true`. Returns `false` at once if the fault has no duration.
+pub(super) async fn wait_for_end(duration: Option<Duration>) -> bool {
+    match duration {
+        Some(duration) => {
+            sleep(duration).await;
+            true
+        }
+        None => false,
+    }
+}

@@ -1,0 +1,112 @@
+//! Records the steps that a member proposes on behalf of a client's lock or election call. Each step is authorised like
+//! the same call from that client. The history therefore shows it as a call by a separate pseudo-client, with an
+//! unknown outcome.
+
+use super::{RecordedRun, parse_call_number};
+use gatehouse::state;
+use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
+use gatehouse_judge::text::Text;
+
+impl RecordedRun {
+    /// Records that `member` proposes `op` as one step of the lock or election call `call_id`.
+    pub(super) fn record_lock_step(
+        &mut self,
+        member: u64,
+        call_id: &str,
+        request_id: u64,
+        op: &state::Op,
+    ) {
+        let origin =
+            parse_call_number(call_id).and_then(|call_id| self.lock_calls.get(&call_id).cloned());
+        // A step that cannot be recorded leaves a log entry without a call, which the checker reports.
+        let (Some((client, token)), Some(op)) = (origin, to_history_op(op)) else {
+            return;
+        };
+        self.calls += 1;
+        let call = self.calls;
+        self.push(What::Invoke {
+            call,
+            client: format!("{client} by n{member}").as_str().into(),
+            member,
+            token,
+            op: Box::new(op),
+        });
+        self.push(What::Proposed {
+            member,
+            call,
+            request_id,
+        });
+        let outcome = Outcome::Unknown {
+            code: "Unknown".into(),
+            message: "an internal step, whose result only the member learns".into(),
+        };
+        self.push(What::Return { call, outcome });
+    }
+}
+
+fn to_history_op(op: &state::Op) -> Option<Op> {
+    match op {
+        state::Op::Txn(txn) => transaction(txn),
+        state::Op::DeleteRange(delete) => Some(deletion(delete)),
+        _ => None,
+    }
+}
+
+fn text(bytes: &[u8]) -> Text {
+    String::from_utf8_lossy(bytes).as_ref().into()
+}
+
+fn transaction(txn: &state::Txn) -> Option<Op> {
+    let branch = |ops: &[state::TxnOp]| ops.iter().map(operation).collect::<Option<Vec<Op>>>();
+    Some(Op::Txn {
+        compare: txn.compares.iter().map(compare).collect::<Option<_>>()?,
+        success: branch(&txn.success)?,
+        failure: branch(&txn.failure)?,
+    })
+}
+
+fn operation(op: &state::TxnOp) -> Option<Op> {
+    Some(match op {
+        state::TxnOp::Put(put) => Op::Put {
+            key: text(&put.key),
+            value: text(&put.value),
+            prev_kv: put.prev_kv,
+            lease: put.lease,
+        },
+        state::TxnOp::Range(range) => Op::Get {
+            key: text(&range.range.key),
+            range_end: text(&range.range.range_end),
+            serializable: false,
+            limit: range.limit,
+            revision: range.revision,
+            count_only: range.count_only,
+            in_parts: false,
+        },
+        state::TxnOp::DeleteRange(delete) => deletion(delete),
+        state::TxnOp::Txn(txn) => return transaction(txn),
+    })
+}
+
+fn deletion(delete: &state::DeleteRange) -> Op {
+    Op::Delete {
+        key: text(&delete.range.key),
+        range_end: text(&delete.range.range_end),
+        prev_kv: delete.prev_kv,
+    }
+}
+
+/// Converts a transaction comparison to its history form. Returns `None` if histories cannot represent it.
+fn compare(compare: &state::Compare) -> Option<Compare> {
+    let equals = match &compare.operand {
+        state::Operand::Version(version) => Operand::Version(*version),
+        state::Operand::Mod(revision) => Operand::ModRevision(*revision),
+        state::Operand::Value(value) => Operand::Value(text(value)),
+        state::Operand::Create(revision) => Operand::CreateRevision(*revision),
+        state::Operand::Lease(_) => return None,
+    };
+    let is_known = compare.relation == state::Relation::Equal && compare.range.range_end.is_empty();
+    is_known.then(|| Compare {
+        key: text(&compare.range.key),
+        equals,
+    })
+}

@@ -1,0 +1,62 @@
+//! The signature of a failure, which a plan must preserve while it is minimised. Comparing only the property is not
+//! enough: a shorter failure of the same property is often a different bug.
+
+use crate::run::Run;
+use gatehouse_judge::record::{Outcome, What};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::words;
+
+/// Identifies a failure by its verdict kind, its property and the call or message that the verdict is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct FailureSignature {
+    kind: VerdictKind,
+    property: Option<String>,
+    subject: FailureSubject,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum FailureSubject {
+    /// The operation name of the first call in the verdict, and the call's error message if it was rejected.
+    Call(&'static str, Option<String>),
+    /// The start of the verdict's message, without digits. Used when the verdict names no call.
+    Message(String),
+}
+
+impl FailureSignature {
+    pub(super) fn of(run: &Run) -> FailureSignature {
+        let verdict = &run.verdict;
+        let subject = verdict
+            .calls
+            .first()
+            .and_then(|call| call_subject(run, *call));
+        FailureSignature {
+            kind: verdict.kind,
+            property: verdict.property.clone(),
+            subject: subject
+                .unwrap_or_else(|| FailureSubject::Message(message_prefix(&verdict.sentence))),
+        }
+    }
+}
+
+/// Returns the operation name and error message of the call with this number, or `None` if the history has no such
+/// call.
+fn call_subject(run: &Run, number: u64) -> Option<FailureSubject> {
+    let (mut kind, mut error) = (None, None);
+    for event in &run.history.events {
+        match &event.what {
+            What::Invoke { call, op, .. } if *call == number => kind = Some(words::op_name(op)),
+            What::Return {
+                call,
+                outcome: Outcome::Refused { message, .. },
+            } if *call == number => error = Some(message.to_string()),
+            _ => {}
+        }
+    }
+    Some(FailureSubject::Call(kind?, error))
+}
+
+/// Returns the text before the first colon or semicolon of `sentence`, with all digits removed.
+fn message_prefix(sentence: &str) -> String {
+    let words = sentence.split([':', ';']).next().unwrap_or_default();
+    words.chars().filter(|c| !c.is_ascii_digit()).collect()
+}

@@ -1,0 +1,209 @@
+//! Simplifications that the minimiser tries on a plan, one at a time: fewer members, shorter times and default
+//! settings.
+
+use gatehouse_clients::plan::{
+    Client, Cluster, Fault, Network, Plan, SimpleTokenConfig, Span, Step,
+};
+use gatehouse_judge::record::Op;
+
+/// Function that returns candidate plans, each of which differs from the given plan by one simplification.
+type Simplifier = fn(&Plan) -> Vec<Plan>;
+
+/// All simplifiers, in the order in which they are tried.
+pub(super) const SIMPLIFIERS: [Simplifier; 5] = [
+    simplify_settings,
+    halve_all_times,
+    simplify_clients,
+    simplify_steps,
+    simplify_faults,
+];
+
+/// Returns one copy of `plan` per element of `changes`, with only that change applied.
+fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
+    let change = |change: &&dyn Fn(&mut Plan)| {
+        let mut plan = plan.clone();
+        change(&mut plan);
+        plan
+    };
+    changes.iter().map(change).collect()
+}
+
+fn simplify_settings(plan: &Plan) -> Vec<Plan> {
+    let defaults = Cluster::default();
+    with_each_change(
+        plan,
+        &[
+            &|plan| {
+                plan.cluster = Cluster {
+                    members: plan.cluster.members,
+                    spares: plan.cluster.spares,
+                    ..Cluster::default()
+                };
+                plan.network = Network::default();
+                plan.tokens = SimpleTokenConfig::default();
+            },
+            &|plan| plan.cluster.members = 1,
+            &|plan| plan.cluster.members = plan.cluster.members.min(3),
+            &|plan| plan.cluster.spares = 0,
+            &|plan| plan.cluster.drift_ppm = Vec::new(),
+            &|plan| plan.cluster.snapshot_count = defaults.snapshot_count,
+            &|plan| plan.cluster.snapshot_part_bytes = defaults.snapshot_part_bytes,
+            &|plan| plan.cluster.compare_ms = 0,
+            &|plan| plan.cluster.compare_at_start = false,
+            &|plan| plan.cluster.retention = None,
+            &|plan| {
+                plan.cluster.heartbeat_ms = defaults.heartbeat_ms;
+                plan.cluster.election_ms = defaults.election_ms;
+            },
+            &|plan| plan.tokens = SimpleTokenConfig::default(),
+            &|plan| plan.cluster.sync_ms = None,
+            &|plan| plan.cluster.row_us = None,
+            &|plan| plan.network.bandwidth_kbit = None,
+            &|plan| plan.network.loss = 0.0,
+            &|plan| plan.network = Network::default(),
+        ],
+    )
+}
+
+/// Returns a copy of `plan` with all step delays and fault start times halved.
+fn halve_all_times(plan: &Plan) -> Vec<Plan> {
+    let halve_all = |plan: &mut Plan| {
+        for client in &mut plan.clients {
+            for step in &mut client.steps {
+                step.when.after_ms = step.when.after_ms.map(half);
+            }
+        }
+        for fault in &mut plan.faults {
+            fault.when.at_ms = half(fault.when.at_ms);
+        }
+    };
+    with_each_change(plan, &[&halve_all])
+}
+
+fn half(span: Span) -> Span {
+    Span {
+        low: span.low / 2,
+        high: span.high / 2,
+    }
+}
+
+fn simplify_clients(plan: &Plan) -> Vec<Plan> {
+    let mut plans = Vec::new();
+    for at in 0..plan.clients.len() {
+        let with_change = |change: &dyn Fn(&mut Client)| {
+            let mut plan = plan.clone();
+            change(&mut plan.clients[at]);
+            plan
+        };
+        plans.push(with_change(&|client| client.retry = false));
+        plans.push(with_change(&|client| {
+            client.copies = client.copies.map(|copies| copies / 2);
+        }));
+    }
+    plans
+}
+
+fn simplify_steps(plan: &Plan) -> Vec<Plan> {
+    let mut plans = Vec::new();
+    for (client, at) in (0..plan.clients.len())
+        .flat_map(|c| (0..plan.clients[c].steps.len()).map(move |at| (c, at)))
+    {
+        let with_change = |change: &dyn Fn(&mut Step)| {
+            let mut plan = plan.clone();
+            change(&mut plan.clients[client].steps[at]);
+            plan
+        };
+        plans.extend([
+            with_change(&|step| step.when.repeat = None),
+            with_change(&|step| step.when.repeat = step.when.repeat.map(|times| times / 2)),
+            with_change(&|step| step.when.after_ms = None),
+            with_change(&|step| step.when.after_ms = step.when.after_ms.map(half)),
+            with_change(&|step| step.when.timeout_ms = None),
+            with_change(&|step| step.when.member = None),
+            with_change(&|step| step.when.label = None),
+        ]);
+        for op in simpler_ops(&plan.clients[client].steps[at].op) {
+            plans.push(with_change(&|step| step.op = op.clone()));
+        }
+    }
+    plans
+}
+
+/// Returns simpler variants of `op`: a put or get without its options, or parts of a transaction.
+fn simpler_ops(op: &Op) -> Vec<Op> {
+    match op {
+        Op::Put { key, value, .. } => vec![Op::Put {
+            key: key.clone(),
+            value: value.clone(),
+            prev_kv: false,
+            lease: 0,
+        }],
+        Op::Get {
+            key,
+            range_end,
+            serializable,
+            ..
+        } => vec![Op::Get {
+            key: key.clone(),
+            range_end: range_end.clone(),
+            serializable: *serializable,
+            limit: 0,
+            revision: 0,
+            count_only: false,
+            in_parts: false,
+        }],
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        } => {
+            let txn = |compare: &[_], success: &[Op], failure: &[Op]| Op::Txn {
+                compare: compare.to_vec(),
+                success: success.to_vec(),
+                failure: failure.to_vec(),
+            };
+            let mut variants = success.clone();
+            variants.extend(failure.iter().cloned());
+            variants.extend([
+                txn(&[], success, failure),
+                txn(compare, &[], failure),
+                txn(compare, success, &[]),
+            ]);
+            for at in 0..success.len() {
+                variants.push(txn(
+                    compare,
+                    &[&success[..at], &success[at + 1..]].concat(),
+                    failure,
+                ));
+            }
+            for at in 0..failure.len() {
+                variants.push(txn(
+                    compare,
+                    success,
+                    &[&failure[..at], &failure[at + 1..]].concat(),
+                ));
+            }
+            variants
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn simplify_faults(plan: &Plan) -> Vec<Plan> {
+    let mut plans = Vec::new();
+    for at in 0..plan.faults.len() {
+        let with_change = |change: &dyn Fn(&mut Fault)| {
+            let mut plan = plan.clone();
+            change(&mut plan.faults[at]);
+            plan
+        };
+        plans.push(with_change(&|fault| fault.when.at_ms = Span::default()));
+        plans.push(with_change(&|fault| {
+            fault.when.at_ms = half(fault.when.at_ms)
+        }));
+        plans.push(with_change(&|fault| {
+            fault.when.for_ms = fault.when.for_ms.map(half)
+        }));
+    }
+    plans
+}

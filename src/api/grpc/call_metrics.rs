@@ -1,0 +1,70 @@
+//! Metrics for gRPC calls. A call is tracked from the arrival of its request to its final status code.
+
+use crate::api::service::Api;
+use crate::metrics::{RpcGuard, RpcMethod};
+use crate::platform::grpc_timeout;
+use futures_util::stream::Stream;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tonic::{Request, Response, Status};
+
+/// Boxed stream of the responses of a server-streaming RPC.
+pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
+
+/// Records the start of a call in the metrics.
+pub(super) fn record_start<M>(api: &Api, method: RpcMethod, request: &Request<M>) -> RpcGuard {
+    let limit = grpc_timeout(request.metadata().as_ref());
+    api.calls().begin(method, limit)
+}
+
+/// Records the final status code of a unary call and passes its result through.
+pub(super) fn record_end<R>(
+    mut handling: RpcGuard,
+    response: Result<R, Status>,
+) -> Result<R, Status> {
+    handling.end(status_code(response.as_ref().err()));
+    response
+}
+
+/// Wraps a response stream so that the call's status code is recorded when the stream ends. If the stream failed to
+/// open, the code is recorded immediately.
+pub(super) fn record_stream_end<R: 'static>(
+    mut handling: RpcGuard,
+    opened: Result<Response<ResponseStream<R>>, Status>,
+) -> Result<Response<ResponseStream<R>>, Status> {
+    match opened {
+        Ok(responses) => Ok(responses.map(|responses| -> ResponseStream<R> {
+            Box::pin(MeteredStream {
+                responses,
+                handling,
+            })
+        })),
+        Err(status) => {
+            handling.end(status_code(Some(&status)));
+            Err(status)
+        }
+    }
+}
+
+fn status_code(status: Option<&Status>) -> i32 {
+    status.map_or(0, |status| status.code().into())
+}
+
+struct MeteredStream<R> {
+    responses: ResponseStream<R>,
+    handling: RpcGuard,
+}
+
+impl<R> Stream for MeteredStream<R> {
+    type Item = Result<R, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let response = ready!(self.responses.as_mut().poll_next(cx));
+        match &response {
+            Some(Ok(_)) => {}
+            Some(Err(status)) => self.handling.end(status_code(Some(status))),
+            None => self.handling.end(status_code(None)),
+        }
+        Poll::Ready(response)
+    }
+}

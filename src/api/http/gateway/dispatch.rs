@@ -1,0 +1,15 @@
+//! Dispatches a gateway call to the unary or the streaming handler.
+
+use super::call::GatewayCall;
+use super::{stream, unary};
+use axum::body::Body;
+use axum::response::Response;
+
+/// Executes the call and returns its HTTP response, which is streamed for a server-streaming RPC.
+pub(super) async fn dispatch_call(call: GatewayCall, body: Body) -> Response {
+    if call.method.is_server_streaming() {
+        stream::respond(call, body).await
+    } else {
+        unary::respond(call, body).await
+    }
+}

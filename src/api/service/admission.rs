@@ -1,0 +1,76 @@
+//! Rejects calls that the member cannot serve in its current state.
+//!
+//! A learner serves only Status and serializable reads. A client can also require a leader
+//! (`clientv3.WithRequireLeader`), because a member without one becomes stale. Such a member rejects that client's
+//! calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
+
+use super::Api;
+use super::call::Call;
+use super::error::ApiError;
+use crate::node::NodeError;
+use crate::state::MemberRole;
+use std::future::pending;
+use tokio::time::sleep;
+
+/// Number of consecutive checks, one election timeout apart, that must find no leader before streams that require one
+/// are closed. Reopening a stream costs a client more than retrying a call, and most elections finish sooner.
+const LEADERLESS_CHECKS_MAX: u32 = 3;
+
+impl Api {
+    /// Delays a call while the member is starting, and rejects it if the member cannot serve it. Every v3 call passes
+    /// through here first.
+    ///
+    /// # Errors
+    /// Returns [`ApiError::Learner`] if a learner cannot serve the RPC, [`NodeError::NoLeader`] if the call requires a
+    /// leader and there is none, or an error from [`Api::hold_until_caught_up`].
+    pub(in crate::api) async fn admit(&self, call: &Call) -> Result<(), ApiError> {
+        if call.needs_leader() && !self.has_leader() {
+            return Err(NodeError::NoLeader.into());
+        }
+        self.hold_until_caught_up(call.deadline()).await?;
+        if self.is_learner() && !matches!(call.rpc(), "Status" | "Range" | "RangeStream") {
+            return Err(ApiError::Learner);
+        }
+        Ok(())
+    }
+
+    /// Waits until a long-lived call must be interrupted, and returns the reason. That happens when the member shuts
+    /// down, or when `needs_leader` is set and the member has had no leader for several election timeouts.
+    pub(in crate::api) async fn interrupted(&self, needs_leader: bool) -> NodeError {
+        let closing = async {
+            if self.closing.wait_for(|closing| *closing).await.is_none() {
+                pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = closing => NodeError::Stopped,
+            () = self.wait_for_leader_loss(), if needs_leader => NodeError::NoLeader,
+        }
+    }
+
+    /// Whether this member is a learner.
+    pub(super) fn is_learner(&self) -> bool {
+        let view = self.node.view();
+        let own = view.state.member(self.node.member_id());
+        own.is_some_and(|own| own.role == MemberRole::Learner)
+    }
+
+    /// Waits until the member has had no leader for long enough to close the streams that require one.
+    async fn wait_for_leader_loss(&self) {
+        let mut leaderless_checks = 0;
+        while leaderless_checks < LEADERLESS_CHECKS_MAX {
+            sleep(self.node.config().election).await;
+            leaderless_checks = if self.has_leader() {
+                0
+            } else {
+                leaderless_checks + 1
+            };
+        }
+    }
+
+    /// Whether this member knows the current leader.
+    pub(in crate::api) fn has_leader(&self) -> bool {
+        self.node.status().leader != 0
+    }
+}

@@ -1,0 +1,191 @@
+//! Hooks for planted bugs in the API's permission checks.
+//!
+//! The bugs check permissions on the member's local state before the log position is known, use another caller's
+//! identity, or retry a check forever. The correct server has no such steps, so they are added here, and
+//! `state/apply.rs` skips its own check where a bug requires it. With no bug enabled, the hooks have no effect. A real
+//! build contains none of the faulty code.
+
+use super::Api;
+use super::call::Call;
+use super::error::ApiError;
+use super::identity::ResolvedCaller;
+use crate::node::View;
+use crate::planted::{Bug, planted};
+use crate::state::{ApplyError, Caller, Op, Range, State, Txn};
+use crate::window::{self, DelayWindow};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Delay per iteration of the planted retry loop. Without it, the loop would take no simulated time on a single member.
+const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
+
+/// Caller that planted bugs substitute after an early permission check, so that the real check is skipped.
+const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
+
+/// A read request, passed to the hooks for planted bugs so that they can check its permission early.
+#[derive(Clone, Copy)]
+pub(in crate::api) enum ReadRequest<'m> {
+    /// A range request.
+    Range(&'m Range),
+    /// A read-only transaction.
+    Txn(&'m Txn),
+}
+
+impl ReadRequest<'_> {
+    fn planted_check_permission(self, state: &State, caller: &Caller) -> Result<(), ApplyError> {
+        match self {
+            ReadRequest::Range(range) => state.permit_range(caller, range),
+            ReadRequest::Txn(txn) => state.permit_txn(caller, txn),
+        }
+    }
+
+    /// Returns the planted bug that checks this kind of serializable read on one view and executes it on a later one.
+    fn planted_no_recheck_bug(self) -> Bug {
+        match self {
+            ReadRequest::Range(_) => Bug::SerializableNoRecheckA,
+            ReadRequest::Txn(_) => Bug::SerializableNoRecheckB,
+        }
+    }
+}
+
+impl Api {
+    /// Hook for the planted bugs `check-at-api-layer`, which wait for a ReadIndex before resolving the caller of a
+    /// write. With no bug enabled, it returns the member's current view.
+    pub(in crate::api) async fn planted_barrier_before_write(
+        &self,
+        call: &Call,
+        op: &Op,
+    ) -> Result<Arc<View>, ApiError> {
+        if planted_checks_at_api_layer(op) {
+            return Ok(self.node.barrier(call.deadline()).await?);
+        }
+        Ok(self.node.view())
+    }
+
+    /// Hook for planted bugs that check a write on the receiving member or replace its caller. With no bug enabled, it
+    /// returns the resolved caller unchanged.
+    pub(in crate::api) fn planted_check_write_early(
+        &self,
+        resolved: ResolvedCaller,
+        op: &Op,
+    ) -> Result<Caller, ApiError> {
+        let ResolvedCaller { caller, view } = resolved;
+        let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
+        if self.planted_assumes_auth_disabled() {
+            return Ok(Caller::ANONYMOUS);
+        }
+        let is_stale = is_data && planted(Bug::StaleMemberCheckA);
+        // Under this bug, apply lets anonymous entries through for members that assume auth is disabled. A member that
+        // knows auth is enabled must therefore reject anonymous callers here.
+        let is_anonymous = caller == Caller::ANONYMOUS && planted(Bug::StaleMemberCheckB);
+        if is_stale || is_anonymous || planted_checks_at_api_layer(op) {
+            view.state.permit(&caller, op)?;
+        }
+        if planted(Bug::SharedIdentitySlotB) {
+            if caller == Caller::ANONYMOUS {
+                return Ok(self.planted_identity_slot.get());
+            }
+            self.planted_identity_slot.set(&caller);
+        }
+        Ok(caller)
+    }
+
+    /// Hook for planted bugs that check a linearizable read on local state before the ReadIndex, or not at all. With no
+    /// bug enabled, it returns `None`.
+    pub(in crate::api) async fn planted_check_read_before_barrier(
+        &self,
+        call: &Call,
+        request: ReadRequest<'_>,
+    ) -> Result<Option<ResolvedCaller>, ApiError> {
+        if self.planted_assumes_auth_disabled() {
+            let view = self.node.barrier(call.deadline()).await?;
+            return Ok(Some(ResolvedCaller {
+                caller: PLANTED_PRECHECKED_CALLER,
+                view,
+            }));
+        }
+        if !planted(Bug::StaleMemberCheckC) {
+            return Ok(None);
+        }
+        let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
+        if let Err(error) = request.planted_check_permission(&view.state, &caller) {
+            self.report_served(call, &view);
+            return Err(error.into());
+        }
+        let view = self.node.barrier(call.deadline()).await?;
+        Ok(Some(ResolvedCaller {
+            caller: PLANTED_PRECHECKED_CALLER,
+            view,
+        }))
+    }
+
+    /// Hook for planted bugs that execute a serializable read on a later view than its permission check, or as another
+    /// caller. With no bug enabled, it only passes a delay window and returns `resolved` unchanged.
+    pub(in crate::api) async fn planted_split_check_from_read(
+        &self,
+        call: &Call,
+        resolved: ResolvedCaller,
+        request: ReadRequest<'_>,
+    ) -> Result<ResolvedCaller, ApiError> {
+        let is_prechecked = planted(request.planted_no_recheck_bug());
+        if is_prechecked
+            && let Err(error) =
+                request.planted_check_permission(&resolved.view.state, &resolved.caller)
+        {
+            self.report_served(call, &resolved.view);
+            return Err(error.into());
+        }
+        if planted(Bug::SharedIdentitySlotA) {
+            self.planted_identity_slot.set(&resolved.caller);
+        }
+        window::pass(DelayWindow::CheckToRead, self.node.member_id()).await;
+        if is_prechecked {
+            let view = self.node.view();
+            return Ok(ResolvedCaller {
+                caller: PLANTED_PRECHECKED_CALLER,
+                view,
+            });
+        }
+        if planted(Bug::SharedIdentitySlotA) {
+            let caller = self.planted_identity_slot.get();
+            return Ok(ResolvedCaller { caller, ..resolved });
+        }
+        Ok(resolved)
+    }
+
+    /// Hook for the planted bug that resolves a reader again for as long as its auth revision is stale. An anonymous
+    /// caller always has revision 0, so the loop never ends. With no bug enabled, it returns `resolved` unchanged.
+    pub(in crate::api) async fn planted_retry_on_old_revision(
+        &self,
+        call: &Call,
+        mut resolved: ResolvedCaller,
+    ) -> Result<ResolvedCaller, ApiError> {
+        while planted(Bug::OldRevisionRetrySpin)
+            && resolved.view.state.auth_enabled()
+            && resolved.caller.auth_revision < resolved.view.state.auth_revision()
+        {
+            self.report_served(call, &resolved.view);
+            sleep(PLANTED_RETRY_DELAY).await;
+            let view = self.node.barrier(call.deadline()).await?;
+            resolved = self.resolve(call, view).await?;
+        }
+        Ok(resolved)
+    }
+
+    /// Whether the planted bug `stale-member-check/b` makes this member assume that auth is disabled. It affects
+    /// non-leaders that started while auth was disabled.
+    fn planted_assumes_auth_disabled(&self) -> bool {
+        planted(Bug::StaleMemberCheckB)
+            && !self.planted_auth_enabled_at_start
+            && self.node.status().leader != self.node.member_id()
+    }
+}
+
+/// Whether a planted bug checks the permission for `op` before it is proposed, instead of at apply.
+fn planted_checks_at_api_layer(op: &Op) -> bool {
+    match op {
+        Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => planted(Bug::CheckAtApiLayerA),
+        _ => planted(Bug::CheckAtApiLayerB),
+    }
+}

@@ -1,0 +1,70 @@
+//! Authorisation of v2 requests on the receiving member. The steps are etcd's: check that auth is enabled and the user
+//! exists, verify the password, and then check each role. Each step uses the member's local state at that moment.
+
+use super::request::{V2Error, V2RequestContext};
+use crate::api::service::Api;
+use crate::node::View;
+use crate::state::v2::V2Auth;
+use crate::state::v2::{AuthChange, AuthChangeResponse, Caller, Command, Op, Scope, V2Rejection};
+use std::sync::Arc;
+
+impl Api {
+    /// Authorises a write on this member and returns a command that apply executes without further permission checks.
+    /// For an auth change, it also returns the response for the client.
+    pub(super) async fn v2_authorise_on_receiver(
+        &self,
+        context: &V2RequestContext,
+        view: &View,
+        caller: &Caller,
+        op: Op,
+    ) -> Result<(Command, Option<AuthChangeResponse>), V2Error> {
+        let preauthorised = |op| Command {
+            caller: Caller::Decided,
+            op,
+        };
+        let change = match op {
+            Op::Write(write) => {
+                let status = view.state.v2().caller_roles(caller)?;
+                let newest = self.node.view();
+                let allowed = newest.state.v2().lets_write(&status, &write);
+                allowed.then_some(()).ok_or(V2Rejection::Denied)?;
+                return Ok((preauthorised(Op::Write(write)), None));
+            }
+            Op::Change(change) => change,
+            other @ (Op::Expire(_) | Op::Store(_)) => return Ok((preauthorised(other), None)),
+        };
+        view.state.v2().check_admin(caller)?;
+        let base_view = match change {
+            // These changes read the current record after a ReadIndex. Concurrent changes made after that read are
+            // overwritten.
+            AuthChange::Enable | AuthChange::PutUser(_) | AuthChange::PutRole(_) => {
+                self.node.barrier(context.deadline).await?
+            }
+            AuthChange::Disable | AuthChange::DeleteUser(_) | AuthChange::DeleteRole(_) => {
+                self.node.view()
+            }
+        };
+        let plan = base_view.state.v2().plan(&change)?;
+        Ok((preauthorised(Op::Store(plan.writes)), Some(plan.answer)))
+    }
+
+    /// Authorises a v2 read and returns the caller and the view that was used. With `V2Auth::Receiver`, the returned
+    /// caller is pre-authorised and passes all later checks.
+    pub(super) async fn v2_authorise_read(
+        &self,
+        context: &V2RequestContext,
+        scope: &Scope,
+    ) -> Result<(Caller, Arc<View>), V2Error> {
+        let view = self.v2_view(context).await?;
+        let caller = self.v2_identify(context, &view).await?;
+        if context.auth == V2Auth::Apply {
+            view.state.v2().check_watch(&caller, scope)?;
+            return Ok((caller, view));
+        }
+        let status = view.state.v2().caller_roles(&caller)?;
+        let newest = self.node.view();
+        let allowed = newest.state.v2().lets_read(&status, scope);
+        allowed.then_some(()).ok_or(V2Rejection::Denied)?;
+        Ok((Caller::Decided, view))
+    }
+}

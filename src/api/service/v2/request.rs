@@ -1,0 +1,71 @@
+//! Types shared by all v2 requests: credentials, request context, errors and response indexes.
+
+use crate::api::service::error::ApiError;
+use crate::credential::passwords::PlainPassword;
+use crate::node::View;
+use crate::state::UserName;
+use crate::state::v2::V2Auth;
+use crate::state::v2::V2Rejection;
+use tokio::time::Instant;
+
+/// Credentials that a client sends with a v2 request. It has no `Debug` because it holds a password.
+pub(in crate::api) enum V2Credentials {
+    /// The client sent no credentials.
+    Anonymous,
+    /// The client has a certificate with this CN.
+    Certificate(String),
+    /// The client sent a user name and a password.
+    Password(UserName, PlainPassword),
+    /// The client sent an `Authorization` header that cannot be parsed.
+    Malformed,
+}
+
+/// Context of one v2 request: authorisation mode, credentials, request id and deadline.
+pub(in crate::api) struct V2RequestContext {
+    /// Authorisation mode: whether permissions are checked at apply or on the receiving member.
+    pub(in crate::api) auth: V2Auth,
+    /// The credentials that the client sent.
+    pub(in crate::api) credentials: V2Credentials,
+    /// The client's `x-request-id`, or an empty string.
+    pub(in crate::api) id: String,
+    /// Time at which the request fails with a timeout.
+    pub(in crate::api) deadline: Instant,
+}
+
+/// Error of a v2 request.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::api) enum V2Error {
+    /// The v2 state machine rejected the request.
+    #[error(transparent)]
+    Refused(#[from] V2Rejection),
+    /// The request could not be completed, for example because of a timeout or a missing leader.
+    #[error(transparent)]
+    Failed(ApiError),
+}
+
+impl<E: Into<ApiError>> From<E> for V2Error {
+    fn from(error: E) -> V2Error {
+        V2Error::Failed(error.into())
+    }
+}
+
+/// The v2 index, raft index and raft term that a v2 response reports in its headers.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::api) struct V2ResponseIndexes {
+    /// Index of the latest v2 change that the response reflects.
+    pub(in crate::api) index: u64,
+    /// Index of the raft log entry at which the request was served.
+    pub(in crate::api) raft_index: u64,
+    /// Raft term in which the request was served.
+    pub(in crate::api) raft_term: u64,
+}
+
+impl V2ResponseIndexes {
+    pub(super) fn of(view: &View) -> V2ResponseIndexes {
+        V2ResponseIndexes {
+            index: view.state.v2().index(),
+            raft_index: view.applied_index(),
+            raft_term: view.term,
+        }
+    }
+}

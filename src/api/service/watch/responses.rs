@@ -1,0 +1,209 @@
+//! Builds the responses of the Watch service, following etcd's `server/etcdserver/api/v3rpc/watch.go`.
+
+use super::super::call::CallFailure;
+use super::super::error::ApiError;
+use crate::node::View;
+use crate::pb::etcdserverpb as pb;
+use crate::pb::mvccpb;
+use crate::planted::{Bug, planted};
+use crate::state::{Caller, KvRecord, KvRevision, Range, RawRange};
+use crate::wire::response::key_value;
+use mvccpb::event::EventType;
+use pb::watch_create_request::FilterType;
+use prost::Message as _;
+
+/// Size in bytes at which a watch response is considered full.
+const BYTES_SOFT_MAX: usize = 1 << 20;
+
+/// A watch response, with the cancel reason still in structured form. The transport layer formats the reason.
+pub(in crate::api) struct WatchReply {
+    pub(in crate::api) message: pb::WatchResponse,
+    pub(in crate::api) reason: Option<CancelReason>,
+}
+
+/// Reason why a watch was cancelled or could not be created.
+pub(in crate::api) enum CancelReason {
+    /// One of etcd's reason texts, which is sent unchanged.
+    Text(&'static str),
+    /// An API error, which is formatted like the status of a failed call.
+    Error(Box<CallFailure>),
+}
+
+/// The event filters and response options that a client chose for a watch.
+pub(super) struct WatchOptions {
+    puts: bool,
+    deletions: bool,
+    prev_kv: bool,
+    /// Whether the events of one revision may be split across several responses.
+    fragment: bool,
+}
+
+impl WatchOptions {
+    pub(super) fn of(message: &pb::WatchCreateRequest) -> WatchOptions {
+        let filters = |filter: FilterType| message.filters.contains(&filter.into());
+        WatchOptions {
+            puts: !filters(FilterType::Noput),
+            deletions: !filters(FilterType::Nodelete),
+            prev_kv: message.prev_kv,
+            fragment: message.fragment,
+        }
+    }
+}
+
+fn without_reason(message: pb::WatchResponse) -> WatchReply {
+    WatchReply {
+        message,
+        reason: None,
+    }
+}
+
+pub(super) fn created(
+    header: pb::ResponseHeader,
+    id: i64,
+    reason: Option<CancelReason>,
+) -> WatchReply {
+    WatchReply {
+        message: pb::WatchResponse {
+            header: Some(header),
+            watch_id: id,
+            created: true,
+            canceled: reason.is_some(),
+            ..Default::default()
+        },
+        reason,
+    }
+}
+
+pub(super) fn cancelled(
+    header: pb::ResponseHeader,
+    id: i64,
+    reason: Option<CancelReason>,
+) -> WatchReply {
+    WatchReply {
+        message: pb::WatchResponse {
+            header: Some(header),
+            watch_id: id,
+            canceled: true,
+            ..Default::default()
+        },
+        reason,
+    }
+}
+
+pub(super) fn compacted(header: pb::ResponseHeader, id: i64, compact_revision: i64) -> WatchReply {
+    without_reason(pb::WatchResponse {
+        header: Some(header),
+        watch_id: id,
+        canceled: true,
+        compact_revision,
+        ..Default::default()
+    })
+}
+
+pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchReply {
+    without_reason(pb::WatchResponse {
+        header: Some(header),
+        watch_id: id,
+        ..Default::default()
+    })
+}
+
+/// Packs changes into as few watch responses as the size limit allows. The events of one revision stay in one response,
+/// unless the client accepts fragments.
+///
+/// # Errors
+/// Returns an error if reading a previous value from the store fails.
+pub(super) fn event_responses(
+    header: &pb::ResponseHeader,
+    id: i64,
+    changes: Vec<(KvRevision, KvRecord)>,
+    options: &WatchOptions,
+    view: &View,
+) -> Result<Vec<WatchReply>, ApiError> {
+    let mut responses = Vec::new();
+    let mut events: Vec<mvccpb::Event> = Vec::new();
+    let (mut bytes, mut last) = (0, 0);
+    let build_response = |events: &mut Vec<mvccpb::Event>, fragment| {
+        without_reason(pb::WatchResponse {
+            header: Some(*header),
+            watch_id: id,
+            fragment,
+            events: std::mem::take(events),
+            ..Default::default()
+        })
+    };
+    for (at, record) in changes {
+        let wanted = if record.tombstone {
+            options.deletions
+        } else {
+            options.puts
+        };
+        if !wanted {
+            continue;
+        }
+        if bytes >= BYTES_SOFT_MAX && (at.main > last || options.fragment) {
+            responses.push(build_response(&mut events, at.main == last));
+            bytes = 0;
+        }
+        let event = event(at, record, options.prev_kv, view)?;
+        bytes += event.encoded_len();
+        last = at.main;
+        events.push(event);
+    }
+    if !events.is_empty() {
+        responses.push(build_response(&mut events, false));
+    }
+    Ok(responses)
+}
+
+fn event(
+    at: KvRevision,
+    record: KvRecord,
+    prev_kv: bool,
+    view: &View,
+) -> Result<mvccpb::Event, ApiError> {
+    let created = !record.tombstone && record.version == 1;
+    let skipped = record.tombstone && planted(Bug::RequestOptionsC);
+    let prev_kv = if prev_kv && !created && !skipped {
+        previous(at, &record, view)?
+    } else {
+        None
+    };
+    let kind = if record.tombstone {
+        EventType::Delete
+    } else {
+        EventType::Put
+    };
+    Ok(mvccpb::Event {
+        r#type: kind.into(),
+        kv: Some(mvccpb::KeyValue {
+            key: record.key,
+            create_revision: record.create_revision,
+            mod_revision: at.main,
+            version: record.version,
+            value: record.value,
+            lease: record.lease,
+        }),
+        prev_kv,
+    })
+}
+
+/// Returns the key-value pair as it was just before revision `at`, or `None` if that revision has been compacted.
+fn previous(
+    at: KvRevision,
+    record: &KvRecord,
+    view: &View,
+) -> Result<Option<mvccpb::KeyValue>, ApiError> {
+    let revision = at.main - 1;
+    if revision < view.state.meta().compact_revision.max(1) {
+        return Ok(None);
+    }
+    let before = Range {
+        range: RawRange::single(&record.key),
+        revision,
+        ..Range::default()
+    };
+    // No further check is needed, because the watcher's permission to read this key was already checked.
+    let found = view.state.range(&Caller::INTERNAL, &before, &view.values)?;
+    Ok(found.kvs.into_iter().next().map(key_value))
+}

@@ -1,0 +1,348 @@
+//! Test harness: a simulated cluster of three complete members, and a client on a separate machine.
+
+use crate::config::{
+    COMPARISONS, Config, ExtraConfig, Member, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
+    TOKEN_TTL, WATCH_RULES, cluster_id,
+};
+use crate::observer::{ObservedEvent, Observer};
+use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, plant};
+use crate::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, with_deadline};
+use crate::server::{self, Parts};
+use madsim::net::NetSim;
+use madsim::runtime::{Handle, NodeHandle};
+use pb::auth_client::AuthClient;
+use pb::kv_client::KvClient;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tonic::{Request, Status};
+
+const CLUSTER_TOKEN: &str = "cluster";
+
+/// Client-side timeout of a call. It is longer than the member's own request timeout, so that the member's error
+/// arrives first.
+const CALL_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// Runs a test against a simulated cluster of three members, with the planted `bug` enabled.
+pub(super) fn simulate<T, F, Fut>(seed: u64, bug: Option<Bug>, test: F) -> T
+where
+    T: Send + 'static,
+    F: FnOnce(TestCluster) -> Fut + Send + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+{
+    simulate_with(TOKEN_TTL, seed, bug, test)
+}
+
+/// Runs a test against a simulated cluster of three members whose simple tokens have the TTL `token_ttl`.
+pub(super) fn simulate_with<T, F, Fut>(
+    token_ttl: Duration,
+    seed: u64,
+    bug: Option<Bug>,
+    test: F,
+) -> T
+where
+    T: Send + 'static,
+    F: FnOnce(TestCluster) -> Fut + Send + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+{
+    let mut config = madsim::Config::default();
+    config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(5);
+    crate::platform::simulate(seed, config, Some(("client", "10.0.0.100")), move || {
+        plant(bug);
+        test(TestCluster::start(seed, token_ttl))
+    })
+}
+
+/// A simulated cluster of three members, numbered from 0.
+pub(super) struct TestCluster {
+    machines: Vec<NodeHandle>,
+    /// The observer events that the members have reported.
+    pub(super) observed: Arc<ObservedCalls>,
+}
+
+/// Observer that records, for each call, whether it was `proposed` or `served`, with the client's request id.
+#[derive(Default)]
+pub(super) struct ObservedCalls(Mutex<Vec<(&'static str, String)>>);
+
+impl ObservedCalls {
+    pub(super) fn take(&self) -> Vec<(&'static str, String)> {
+        std::mem::take(&mut self.0.lock().unwrap())
+    }
+}
+
+impl Observer for ObservedCalls {
+    fn observe(&self, event: ObservedEvent<'_>) {
+        let observed = match event {
+            ObservedEvent::Proposed { call, .. } => ("proposed", call.to_owned()),
+            ObservedEvent::Served { call, .. } => ("served", call.to_owned()),
+            _ => return,
+        };
+        self.0.lock().unwrap().push(observed);
+    }
+}
+
+fn config(at: usize, members: &[Member], token_ttl: Duration) -> Config {
+    Config {
+        name: members[at].name.clone(),
+        advertise_client: Vec::new(),
+        joins: false,
+        cluster_id: cluster_id(members, CLUSTER_TOKEN),
+        member_id: members[at].id,
+        members: members.to_vec(),
+        listen_client: vec![format!("10.0.0.{}:2379", at + 1).parse().unwrap()],
+        listen_peer: vec![members[at].peer_address.parse().unwrap()],
+        heartbeat: Duration::from_millis(100),
+        election: Duration::from_secs(1),
+        bcrypt_cost: 4,
+        password_workers: 2,
+        token_ttl,
+        token_limits: TOKEN_LIMITS,
+        certificate_names: false,
+        watch: WATCH_RULES,
+        max_txn_ops: 128,
+        max_request_bytes: 1 << 20,
+        snapshot_count: SNAPSHOT_COUNT,
+        quota_bytes: u64::MAX,
+        snapshot_part_bytes: SNAPSHOT_PART_BYTES,
+        comparisons: COMPARISONS,
+    }
+}
+
+impl TestCluster {
+    fn start(seed: u64, token_ttl: Duration) -> TestCluster {
+        let observed = Arc::new(ObservedCalls::default());
+        let member = |at: usize| {
+            Member::new(
+                &format!("m{at}"),
+                &format!("10.0.0.{}:2380", at + 1),
+                CLUSTER_TOKEN,
+            )
+        };
+        let members: Vec<Member> = (0..3).map(member).collect();
+        let machine = |at: usize| {
+            let config = config(at, &members, token_ttl);
+            let (disk, observed) = (SimDisk::new(seed * 10 + at as u64), Arc::clone(&observed));
+            Handle::current()
+                .create_node()
+                .name(format!("m{at}"))
+                .ip(format!("10.0.0.{}", at + 1).parse().unwrap())
+                .init(move || {
+                    let (config, disk, observed) =
+                        (config.clone(), disk.clone(), Arc::clone(&observed));
+                    async move {
+                        let (_stop, stopped) = watch::channel(false);
+                        let parts = Parts {
+                            disk: Disk::simulated(disk),
+                            clock: Clock::system(),
+                            observer: observed,
+                            jwt: None,
+                            tls: server::Tls::default(),
+                        };
+                        let extras = ExtraConfig {
+                            yields_to_defragment: true,
+                            ..ExtraConfig::default()
+                        };
+                        let run = server::run_with(config, extras, parts, stopped, None);
+                        run.await.unwrap();
+                    }
+                })
+                .build()
+        };
+        TestCluster {
+            machines: (0..3).map(machine).collect(),
+            observed,
+        }
+    }
+
+    /// Opens a new connection to member `at`, without credentials.
+    pub(super) fn client(&self, at: usize) -> TestClient {
+        let channel = Channel::new(format!("10.0.0.{}:2379", at + 1), ChannelOptions::default());
+        TestClient {
+            channel,
+            metadata: Vec::new(),
+        }
+    }
+
+    /// Partitions member `at` from its peers. Clients can still reach it.
+    pub(super) fn isolate(&self, at: usize) {
+        self.for_each_peer_link(at, |one, other| NetSim::current().clog_link(one, other));
+    }
+
+    /// Reconnects a member that [`TestCluster::isolate`] partitioned.
+    pub(super) fn heal(&self, at: usize) {
+        self.for_each_peer_link(at, |one, other| NetSim::current().unclog_link(one, other));
+    }
+
+    fn for_each_peer_link(
+        &self,
+        at: usize,
+        act: impl Fn(madsim::task::NodeId, madsim::task::NodeId),
+    ) {
+        let own = self.machines[at].id();
+        for other in self
+            .machines
+            .iter()
+            .map(NodeHandle::id)
+            .filter(|id| *id != own)
+        {
+            act(own, other);
+            act(other, own);
+        }
+    }
+
+    /// Writes the key `foo`, creates the users `root` and `alice` with the root role, and enables auth. Returns a
+    /// client that is logged in as `root` on member 0.
+    pub(super) async fn enable_auth(&self) -> TestClient {
+        let client = self.client(0);
+        let start = Instant::now();
+        while let Err(status) = client.set("foo", "bar").await {
+            assert!(
+                start.elapsed() < Duration::from_secs(60),
+                "no leader: {status}"
+            );
+            sleep(Duration::from_millis(100)).await;
+        }
+        for name in ["root", "alice"] {
+            let add = pb::AuthUserAddRequest {
+                name: name.to_owned(),
+                password: format!("{name}pw"),
+                ..Default::default()
+            };
+            client
+                .auth()
+                .user_add(client.build_request(add))
+                .await
+                .unwrap();
+            // The root role grants every permission and does not have to be created first.
+            let grant = pb::AuthUserGrantRoleRequest {
+                user: name.to_owned(),
+                role: "root".to_owned(),
+            };
+            client
+                .auth()
+                .user_grant_role(client.build_request(grant))
+                .await
+                .unwrap();
+        }
+        client
+            .auth()
+            .auth_enable(client.build_request(pb::AuthEnableRequest {}))
+            .await
+            .unwrap();
+        let token = client.login("root", "rootpw").await.unwrap();
+        client.with("token", &token)
+    }
+}
+
+/// A test client: one connection and the metadata that is sent with each call.
+#[derive(Clone)]
+pub(super) struct TestClient {
+    pub(super) channel: Channel,
+    metadata: Vec<(&'static str, String)>,
+}
+
+impl TestClient {
+    /// Returns a client on the same connection that sends only the given metadata entry.
+    pub(super) fn with(&self, key: &'static str, value: &str) -> TestClient {
+        TestClient {
+            channel: self.channel.clone(),
+            metadata: vec![(key, value.to_owned())],
+        }
+    }
+
+    /// Adds a metadata entry to those that this client sends.
+    pub(super) fn and(mut self, key: &'static str, value: &str) -> TestClient {
+        self.metadata.push((key, value.to_owned()));
+        self
+    }
+
+    pub(super) fn auth(&self) -> AuthClient<Channel> {
+        AuthClient::new(self.channel.clone())
+    }
+
+    pub(super) fn build_request<M>(&self, message: M) -> Request<M> {
+        let mut request = Request::new(message);
+        for (key, value) in &self.metadata {
+            request.metadata_mut().insert(*key, value.parse().unwrap());
+        }
+        request.set_timeout(CALL_TIMEOUT);
+        request
+    }
+
+    pub(super) async fn login(&self, name: &str, password: &str) -> Result<String, Status> {
+        let request = pb::AuthenticateRequest {
+            name: name.to_owned(),
+            password: password.to_owned(),
+        };
+        let result = self
+            .auth()
+            .authenticate(self.build_request(request))
+            .await?;
+        Ok(result.into_inner().token)
+    }
+
+    pub(super) async fn change_password(&self, name: &str, password: &str) -> Result<(), Status> {
+        let request = pb::AuthUserChangePasswordRequest {
+            name: name.to_owned(),
+            password: password.to_owned(),
+            ..Default::default()
+        };
+        self.auth()
+            .user_change_password(self.build_request(request))
+            .await
+            .map(|_| ())
+    }
+
+    /// Changes a password by sending a ready-made hash, so that the member spends no time hashing.
+    pub(super) async fn change_hash(&self, name: &str, hash: &str) -> Result<(), Status> {
+        use base64::Engine as _;
+        let request = pb::AuthUserChangePasswordRequest {
+            name: name.to_owned(),
+            hashed_password: base64::engine::general_purpose::STANDARD.encode(hash),
+            ..Default::default()
+        };
+        self.auth()
+            .user_change_password(self.build_request(request))
+            .await
+            .map(|_| ())
+    }
+
+    pub(super) async fn set(&self, key: &str, value: &str) -> Result<(), Status> {
+        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        let request = pb::PutRequest {
+            key,
+            value,
+            ..Default::default()
+        };
+        let call = async |_: Request<()>| {
+            KvClient::new(self.channel.clone())
+                .put(self.build_request(request))
+                .await
+        };
+        with_deadline(CALL_TIMEOUT, (), call).await.map(|_| ())
+    }
+
+    pub(super) async fn get(&self, key: &str, serializable: bool) -> Result<(), Status> {
+        let request = pb::RangeRequest {
+            key: key.to_owned().into(),
+            serializable,
+            ..Default::default()
+        };
+        let call = async |_: Request<()>| {
+            KvClient::new(self.channel.clone())
+                .range(self.build_request(request))
+                .await
+        };
+        with_deadline(CALL_TIMEOUT, (), call).await.map(|_| ())
+    }
+}
+
+/// Returns the gRPC code number and message of a failed call, or `None` if it succeeded.
+pub(super) fn error_code_and_text<T>(result: &Result<T, Status>) -> Option<(i32, &str)> {
+    result
+        .as_ref()
+        .err()
+        .map(|status| (i32::from(status.code()), status.message()))
+}

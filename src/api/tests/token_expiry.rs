@@ -1,0 +1,69 @@
+//! Tests of simple token expiry. Any call on any member counts as a use of the token.
+
+use super::test_cluster::{TestCluster, error_code_and_text, simulate_with};
+use crate::planted::Bug;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const TTL: Duration = Duration::from_secs(2);
+
+/// An idle time of over 1.5 times the token TTL, after which a token must have expired.
+const EXPIRED_IDLE_TIME: Duration = Duration::from_millis(3_200);
+
+const INVALID: Option<(i32, &str)> = Some((16, "etcdserver: invalid auth token"));
+
+/// Uses one token on all members in turn for about five TTLs, and leaves a second token idle. Returns whether the idle
+/// token still works.
+async fn idle_token_works(cluster: TestCluster) -> bool {
+    cluster.enable_auth().await;
+    let used = cluster.client(0).login("alice", "alicepw").await.unwrap();
+    let idle = cluster.client(1).login("alice", "alicepw").await.unwrap();
+    for round in 0..6 {
+        sleep(TTL * 4 / 5).await;
+        let client = cluster.client(round % 3).with("token", &used);
+        client.get("foo", round % 2 == 0).await.unwrap();
+    }
+    sleep(EXPIRED_IDLE_TIME - TTL * 4 / 5).await;
+    let response = cluster
+        .client(2)
+        .with("token", &idle)
+        .get("foo", false)
+        .await;
+    if response.is_err() {
+        assert_eq!(error_code_and_text(&response), INVALID);
+    }
+    response.is_ok()
+}
+
+#[test]
+fn token_used_on_any_member_stays_valid_and_idle_token_expires() {
+    for seed in 0..4 {
+        assert!(!simulate_with(TTL, seed, None, idle_token_works));
+    }
+}
+
+#[test]
+fn planted_missing_expiry_proposal_keeps_idle_token_valid() {
+    let bug = Some(Bug::TokenLifetimeB);
+    assert!(simulate_with(TTL, 0, bug, idle_token_works));
+}
+
+#[test]
+fn rejected_call_still_refreshes_its_token() {
+    simulate_with(TTL, 1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        let token = cluster.client(0).login("alice", "alicepw").await.unwrap();
+        let alice = cluster.client(1).with("token", &token);
+        // Root's token stays idle during this loop.
+        for _ in 0..4 {
+            sleep(TTL * 4 / 5).await;
+            let rejected = alice.change_hash("nobody", "hash").await;
+            assert_eq!(
+                error_code_and_text(&rejected),
+                Some((9, "etcdserver: user name not found"))
+            );
+        }
+        assert_eq!(error_code_and_text(&root.get("foo", false).await), INVALID);
+        alice.get("foo", false).await.unwrap();
+    });
+}

@@ -1,0 +1,34 @@
+//! Flags for metrics and health reporting.
+
+use clap::ValueEnum;
+use gatehouse::config::ExtraConfig;
+
+/// Flags that set the detail of metrics and the health status during defragmentation.
+#[derive(clap::Args, Clone, Debug)]
+pub(in crate::args) struct MonitoringArgs {
+    /// Detail of `/metrics`: `extensive` adds histograms of call durations.
+    #[arg(long, env = "ETCD_METRICS", default_value = "basic")]
+    metrics: MetricsLevel,
+
+    /// Report the member as not serving, with gRPC's health service, while `defrag` runs.
+    #[arg(long, env = "ETCD_EXPERIMENTAL_STOP_GRPC_SERVICE_ON_DEFRAG", value_name = "BOOL", num_args = 0..=1,
+          require_equals = true, default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
+    experimental_stop_grpc_service_on_defrag: bool,
+}
+
+/// Value of `--metrics`: the level of detail of `/metrics`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum MetricsLevel {
+    /// All metrics except call durations.
+    Basic,
+    /// All metrics, including call durations.
+    Extensive,
+}
+
+impl MonitoringArgs {
+    /// Writes the monitoring settings that the flags select into `extras`.
+    pub(in crate::args) fn add_to(&self, extras: &mut ExtraConfig) {
+        extras.times_calls = self.metrics == MetricsLevel::Extensive;
+        extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;
+    }
+}

@@ -1,0 +1,110 @@
+//! Parses the command line like Go's `flag` package. A flag has one or two dashes, and its value follows `=` or is the
+//! next argument. Boolean flags need no value.
+
+use super::value::{FlagInput, FlagSource};
+use crate::args::Args;
+use crate::args::table::{self, FlagType};
+use crate::args::usage::{unexpected_argument, usage_error};
+use clap::CommandFactory as _;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+
+/// Returns the flag values on the command line, in order.
+///
+/// # Errors
+/// Returns a clap error for an invalid command line, and also for `--help` and `--version`.
+pub(super) fn parse_flags(
+    words: impl IntoIterator<Item = OsString>,
+) -> Result<Vec<FlagInput>, clap::Error> {
+    let mut words = words.into_iter().peekable();
+    let mut given: Vec<FlagInput> = Vec::new();
+    while let Some(word) = words.next() {
+        let Some((name, value)) = split_flag(&word) else {
+            return match words.peek() {
+                None if word == "--" => Ok(given),
+                Some(_) if word == "--" => Err(usage_error("no words may stand behind '--'")),
+                _ => Err(positional_argument_error(&word, given.last())),
+            };
+        };
+        let Some(flag) = table::find(&name) else {
+            return Err(unknown_flag_error(&name));
+        };
+        let value = match value {
+            Some(value) => value,
+            None if flag.value.is_optional() => "true".into(),
+            None => match words.next_if(|next| !is_known_flag(next)) {
+                Some(next) => next,
+                None => {
+                    return Err(usage_error(format!(
+                        "a value is required for '--{name}' but none was supplied"
+                    )));
+                }
+            },
+        };
+        if flag.name == "version"
+            && flag.value.normalise(&value.to_string_lossy()).as_deref() != Ok("false")
+        {
+            return Err(help_or_version("--version"));
+        }
+        let source = FlagSource::CommandLine;
+        given.push(FlagInput {
+            flag,
+            name,
+            value,
+            source,
+        });
+    }
+    Ok(given)
+}
+
+/// Splits an argument into flag name and optional value. Returns `None` if the argument is not a flag.
+fn split_flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
+    let bytes = word.as_bytes();
+    let bytes = bytes.strip_prefix(b"--").or(bytes.strip_prefix(b"-"))?;
+    let end = bytes.iter().position(|byte| *byte == b'=');
+    let (name, value) = match end {
+        Some(end) => (
+            &bytes[..end],
+            Some(OsString::from_vec(bytes[end + 1..].to_vec())),
+        ),
+        None => (bytes, None),
+    };
+    let name = String::from_utf8_lossy(name).into_owned();
+    (!name.is_empty() && !name.starts_with('-')).then_some((name, value))
+}
+
+/// Whether the argument is a known flag, and so cannot be the value of the preceding flag.
+fn is_known_flag(word: &OsStr) -> bool {
+    split_flag(word).is_some_and(|(name, _)| table::find(&name).is_some())
+}
+
+/// Returns the clap "error" that prints the help or the version.
+fn help_or_version(argument: &str) -> clap::Error {
+    let parsed = Args::command().try_get_matches_from(["gatehouse", argument]);
+    parsed.expect_err("it prints and ends")
+}
+
+/// Returns the error for a flag that is not in the table. That includes the help flags, which etcd gets from Go's
+/// `flag` package.
+fn unknown_flag_error(name: &str) -> clap::Error {
+    match name {
+        "h" => help_or_version("-h"),
+        "help" => help_or_version("--help"),
+        "V" => help_or_version("-V"),
+        _ => unexpected_argument(&format!("--{name}")),
+    }
+}
+
+fn positional_argument_error(word: &OsStr, before: Option<&FlagInput>) -> clap::Error {
+    let word = word.to_string_lossy();
+    match before {
+        Some(FlagInput { flag, name, .. })
+            if flag.value == FlagType::Bool && FlagType::Bool.normalise(&word).is_ok() =>
+        {
+            usage_error(format!(
+                "the value of '--{name}' must stand behind '=', as in --{name}={word}"
+            ))
+        }
+        _ => unexpected_argument(&word),
+    }
+}

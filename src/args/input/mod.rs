@@ -1,0 +1,79 @@
+//! Merges flag values from the command line, environment variables and the configuration file, and parses them once.
+
+mod arguments;
+mod command_line;
+mod environment;
+mod feature_gates;
+mod merged;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use crate::args::Args;
+use crate::args::usage::usage_error;
+pub(crate) use merged::MergedFlags;
+use std::ffi::OsString;
+use std::path::Path;
+pub(crate) use value::{FlagInput, FlagSource};
+
+/// Name of the flag for the configuration file, which overrides all other flags and variables.
+const CONFIG_FILE: &str = "config-file";
+
+/// Result of parsing the command line, the environment and the configuration file.
+#[derive(Debug)]
+pub(crate) struct ParsedInput {
+    pub(crate) args: Args,
+    /// Warnings to log, such as flags that have no effect. Each is one line.
+    pub(crate) warnings: Vec<String>,
+    /// The flag values with their sources, for use in later error messages.
+    pub(crate) merged_flags: MergedFlags,
+}
+
+/// Parses the command line `words` (without the program name) and the environment `variables`. If either names a
+/// configuration file, `read_file` reads it and all other flags and variables are ignored.
+///
+/// # Errors
+/// Returns a clap error for invalid input, and also for `--help` and `--version`. The caller should print it and exit.
+pub(crate) fn read(
+    words: impl IntoIterator<Item = OsString>,
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+    read_file: impl FnOnce(&Path) -> Result<Vec<FlagInput>, String>,
+) -> Result<ParsedInput, clap::Error> {
+    let from_command_line = command_line::parse_flags(words)?;
+    let (from_environment, unknown_variables) = environment::parse_variables(variables);
+    let mut warnings = Vec::new();
+    let names_file = |given: &&FlagInput| given.flag.name == CONFIG_FILE && !given.value.is_empty();
+    let file = from_command_line.iter().rfind(names_file);
+    let merged = if let Some(file) = file.or(from_environment.iter().rfind(names_file)) {
+        let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
+        let ignored = from_environment.iter().chain(&from_command_line);
+        let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
+        warnings.extend(format_warning(
+            "a configuration file stands for all flags and variables; without effect",
+            ignored.map(FlagInput::label),
+        ));
+        MergedFlags::new([given])?
+    } else {
+        warnings.extend(format_warning(
+            "variables that are for no flag",
+            unknown_variables,
+        ));
+        MergedFlags::new([from_environment, from_command_line])?
+    };
+    warnings.extend(format_warning(
+        "taken without effect",
+        merged.ignored_flags()?,
+    ));
+    let args = arguments::parse(&merged)?;
+    Ok(ParsedInput {
+        args,
+        warnings,
+        merged_flags: merged,
+    })
+}
+
+/// Formats `items` as one warning line, or returns `None` if there are no items.
+fn format_warning(label: &str, items: impl IntoIterator<Item = String>) -> Option<String> {
+    let items: Vec<String> = items.into_iter().collect();
+    (!items.is_empty()).then(|| format!("{label}: {}", items.join(", ")))
+}

@@ -1,0 +1,229 @@
+//! Tests of merging flags, environment variables and the configuration file.
+
+use super::*;
+
+fn variables(environment: &[(&str, &str)]) -> Vec<(OsString, OsString)> {
+    environment
+        .iter()
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+fn read_all(line: &str, environment: &[(&str, &str)]) -> Result<ParsedInput, String> {
+    let words = line.split_whitespace().map(OsString::from);
+    let no_file = |_: &Path| Err("no file is read here".to_owned());
+    read(words, variables(environment), no_file).map_err(|error| error.to_string())
+}
+
+/// Parses the input and returns three sample settings: `--name`, `--election-timeout` and `--client-cert-auth`.
+fn sample_settings(line: &str, environment: &[(&str, &str)]) -> (String, u64, bool) {
+    let args = read_all(line, environment).expect(line).args;
+    let name = args.cluster.name().unwrap().to_owned();
+    (name, args.election_timeout, args.tls.client_cert_auth)
+}
+
+#[test]
+fn flags_parse_like_go_flag_package() {
+    for line in [
+        "--name m1 --election-timeout 700 --client-cert-auth",
+        "-name m1 -election-timeout 700 -client-cert-auth",
+        "-name=m1 --election-timeout=700 --client-cert-auth=true",
+        "--name=m0 --name m1 --election-timeout=0 --election-timeout=700 --client-cert-auth=false --client-cert-auth=1",
+        "--client-cert-auth=T --name=m1 --election-timeout=7_00 --",
+    ] {
+        assert_eq!(
+            sample_settings(line, &[]),
+            ("m1".to_owned(), 700, true),
+            "{line}"
+        );
+    }
+    let empty = "--name=m --data-dir= --trusted-ca-file= --cert-file= --initial-cluster= --log-level= --listen-peer-urls=";
+    assert_eq!(
+        read_all(empty, &[]).unwrap().args.cluster.data_dir(),
+        Path::new("m.etcd")
+    );
+    assert_eq!(
+        sample_settings("--name --5 --client-cert-auth=F", &[]).0,
+        "--5"
+    );
+}
+
+#[test]
+fn flags_override_variables_and_empty_variables_are_ignored() {
+    let environment = [
+        ("ETCD_NAME", "of-variable"),
+        ("ETCD_ELECTION_TIMEOUT", "700"),
+        ("ETCD_CLIENT_CERT_AUTH", ""),
+        ("HOME", "/"),
+    ];
+    assert_eq!(
+        sample_settings("", &environment),
+        ("of-variable".to_owned(), 700, false)
+    );
+    assert_eq!(
+        sample_settings("--name=typed", &environment),
+        ("typed".to_owned(), 700, false)
+    );
+    // A flag also overrides a variable that uses the flag's older name.
+    let environment = [("ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME", "1h")];
+    let read = read_all("--corrupt-check-time=2h", &environment).unwrap();
+    assert_eq!(read.args.comparisons.comparisons().every.as_secs(), 7_200);
+}
+
+#[track_caller]
+fn assert_rejected(line: &str, environment: &[(&str, &str)], expected: &str) {
+    let error = read_all(line, environment).expect_err(line);
+    let first = error.split("\n\n").next().unwrap_or_default();
+    assert_eq!(
+        first,
+        format!("error: {expected}"),
+        "{line} {environment:?}"
+    );
+}
+
+#[test]
+fn usage_error_names_the_problem_and_its_source() {
+    for (line, expected) in [
+        ("--nmae=secret", "unexpected argument '--nmae' found"),
+        ("m1", "unexpected argument 'm1' found"),
+        ("--name=a restore", "unexpected argument 'restore' found"),
+        ("---name=a", "unexpected argument '---name' found"),
+        ("-- --name=a", "no words may stand behind '--'"),
+        (
+            "--name",
+            "a value is required for '--name' but none was supplied",
+        ),
+        (
+            "--name --data-dir x",
+            "a value is required for '--name' but none was supplied",
+        ),
+        (
+            "--client-cert-auth true",
+            "the value of '--client-cert-auth' must stand behind '=', as in --client-cert-auth=true",
+        ),
+        (
+            "--corrupt-check-time=1m --experimental-corrupt-check-time=2m",
+            "--corrupt-check-time and --experimental-corrupt-check-time are the same: give one of them",
+        ),
+        (
+            "--discovery=https://discovery.example/secret",
+            "'--discovery' is not supported: name the members with --initial-cluster",
+        ),
+        (
+            "--max-wals=many",
+            "invalid value for '--max-wals': must be a whole number",
+        ),
+        (
+            "--listen-peer-urls=http://me:secret@localhost:1",
+            "invalid value for '--listen-peer-urls': no user and no password may stand in it",
+        ),
+        (
+            "--feature-gates=Speed=true",
+            "invalid value 'Speed=true' for '--feature-gates': there is no such feature",
+        ),
+    ] {
+        assert_rejected(line, &[], expected);
+    }
+    for (variable, value, expected) in [
+        (
+            "ETCD_BCRYPT_COST",
+            "99",
+            "invalid value '99' for '--bcrypt-cost <4..31>': 99 is not in 4..=31 (ETCD_BCRYPT_COST)",
+        ),
+        (
+            "ETCD_INITIAL_CLUSTER_STATE",
+            "ol\u{1b}d",
+            "invalid value 'ol\\u{1b}d' for '--initial-cluster-state <INITIAL_CLUSTER_STATE>' \
+             (ETCD_INITIAL_CLUSTER_STATE)\n  [possible values: new, existing]",
+        ),
+        (
+            "ETCD_FORCE_NEW_CLUSTER",
+            "yes",
+            "invalid value for '--force-new-cluster': must be true or false (ETCD_FORCE_NEW_CLUSTER)",
+        ),
+    ] {
+        assert_rejected("", &[(variable, value)], expected);
+    }
+}
+
+#[test]
+fn conflicting_flag_error_names_its_source() {
+    let read = read_all("", &[("ETCD_ELECTION_TIMEOUT", "100")]).unwrap();
+    let error = read
+        .merged_flags
+        .to_usage_error(&read.args.settings(1).unwrap_err());
+    let expected =
+        "must be at least five times --heartbeat-interval, 100 ms (ETCD_ELECTION_TIMEOUT)";
+    assert!(error.to_string().contains(expected), "{error}");
+}
+
+#[test]
+fn ignored_flags_and_unknown_variables_produce_warnings() {
+    let warnings = |line, environment| read_all(line, environment).unwrap().warnings;
+    let none: [&str; 0] = [];
+    // Values that match the server's actual behaviour produce no warning.
+    assert_eq!(
+        warnings(
+            "--max-wals=5 --metrics basic --discovery= --proxy=off --pre-vote",
+            &[]
+        ),
+        none
+    );
+    assert_eq!(
+        warnings("--max-wals=7 --snapshot", &[("ETCD_PRE_VOTE", "false")]),
+        [
+            "taken without effect: --max-wals (the journal reuses its file), \
+          ETCD_PRE_VOTE (pre-vote is always on), \
+          --snapshot (etcd takes and ignores it as well)"
+        ]
+    );
+    let environment = [
+        ("ETCD_ROOT_PASSWORD", "secret"),
+        ("ETCD_VERSION", "3"),
+        ("ETCDCTL_API", "3"),
+    ];
+    assert_eq!(
+        warnings("", &environment),
+        ["variables that are for no flag: ETCD_ROOT_PASSWORD, ETCD_VERSION"]
+    );
+    assert_eq!(
+        warnings(
+            "--feature-gates=InitialCorruptCheck=true,SetMemberLocalAddr=true",
+            &[]
+        ),
+        ["taken without effect: --feature-gates=SetMemberLocalAddr \
+          (the system chooses the address that a member calls from)"]
+    );
+}
+
+#[test]
+fn config_file_overrides_all_flags_and_variables() {
+    let name = FlagInput {
+        flag: crate::args::table::find("name").unwrap(),
+        name: "name".to_owned(),
+        value: "of-file".into(),
+        source: FlagSource::File {
+            path: "etcd.yml".to_owned(),
+            line: 3,
+            column: 7,
+        },
+    };
+    let words = ["--data-dir=d", "--config-file=etcd.yml"].map(OsString::from);
+    let environment = variables(&[
+        ("ETCD_NAME", "of-variable"),
+        ("ETCD_CONFIG_FILE", "other.yml"),
+    ]);
+    let read = read(words, environment, |path| {
+        assert_eq!(path, Path::new("etcd.yml"));
+        Ok(vec![name])
+    });
+    let read = read.unwrap();
+    assert_eq!(read.args.cluster.name(), Ok("of-file"));
+    assert_eq!(read.args.cluster.data_dir(), Path::new("of-file.etcd"));
+    assert_eq!(
+        read.warnings,
+        [
+            "a configuration file stands for all flags and variables; without effect: ETCD_NAME, --data-dir"
+        ]
+    );
+}

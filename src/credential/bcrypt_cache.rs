@@ -1,0 +1,73 @@
+//! Memoised bcrypt for simulations: the real algorithm, run once for each distinct input. Runs hash the same few inputs
+//! repeatedly, which takes a quarter of their time without a cache. A hash depends only on password, cost and salt, so
+//! all runs in a process can share the cache.
+
+use crate::platform::random_bytes;
+use bcrypt::{BcryptResult, HashParts, Version};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+/// Number of distinct salts in simulations. With 16, two users with the same password rarely share a hash, but
+/// different runs often do.
+const SALTS: u8 = 16;
+
+/// Maximum number of cached hashes. Generated plans use a few dozen passwords.
+const CACHE_ENTRIES_MAX: usize = 10_000;
+
+/// Cache key: password, cost and salt.
+type HashInput = (Vec<u8>, u32, [u8; 16]);
+
+static CACHE: Mutex<BTreeMap<HashInput, String>> = Mutex::new(BTreeMap::new());
+
+/// Hashes `password` like [`bcrypt::hash`], but picks the salt from a small fixed set.
+pub(super) fn hash(password: &[u8], cost: u32) -> BcryptResult<String> {
+    let [random] = random_bytes::<1>();
+    cached_hash((password.to_vec(), cost, [random % SALTS; 16]))
+}
+
+/// Checks `password` against a stored hash like [`bcrypt::verify`], using the cache.
+pub(super) fn verify(password: &[u8], stored: &str) -> BcryptResult<bool> {
+    let parts: HashParts = stored.parse()?;
+    let computed = cached_hash((password.to_vec(), parts.get_cost(), parts.get_salt_raw()))?;
+    Ok(computed == parts.format_for_version(Version::TwoB))
+}
+
+fn cached_hash(input: HashInput) -> BcryptResult<String> {
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(cached) = cache().get(&input) {
+        return Ok(cached.clone());
+    }
+    let (password, cost, salt) = &input;
+    let hash = bcrypt::hash_with_salt(password, *cost, *salt)?.format_for_version(Version::TwoB);
+    let mut cache = cache();
+    if cache.len() < CACHE_ENTRIES_MAX {
+        cache.insert(input, hash.clone());
+    }
+    Ok(hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cached_verify_agrees_with_bcrypt() {
+        madsim::runtime::Runtime::new().block_on(async {
+            for password in ["", "alice-1", "with\0zero"] {
+                for _ in 0..2 {
+                    let hash = hash(password.as_bytes(), 4).unwrap();
+                    for presented in [password, "other"] {
+                        let expected = bcrypt::verify(presented, &hash).unwrap();
+                        assert_eq!(verify(presented.as_bytes(), &hash).unwrap(), expected);
+                        assert_eq!(expected, presented == password);
+                    }
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn malformed_hash_is_an_error() {
+        assert!(verify(b"alice-1", "$2b$04$short").is_err());
+    }
+}

@@ -1,0 +1,69 @@
+//! Simulation hooks for individual raft messages. Raft must tolerate lost, delayed, duplicated and reordered messages,
+//! but a TCP connection hides these faults, so the simulator injects them per message. A real build sends every
+//! message.
+//!
+//! The simulator can also observe each message and its arrival. The message's id is passed out of band, so its bytes
+//! are unchanged.
+
+mod observer;
+
+#[cfg(simulated)]
+pub use observer::watch;
+pub use observer::{MessageInfo, MessageObserver};
+pub(crate) use observer::{ObservedMessageId, ObservedStream, PeerRpcId, sent};
+
+use std::time::Duration;
+
+pub use crate::deprecated::message_hooks::*;
+
+/// The simulator's decision to send, drop, delay or duplicate one raft message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MessageFate {
+    /// The message is sent immediately.
+    Sent,
+    /// The message is dropped.
+    Lost,
+    /// The message is sent after this delay, so later messages can overtake it.
+    Late(Duration),
+    /// The message is sent immediately, and again after this delay.
+    Twice(Duration),
+}
+
+/// Returns the fate of the next message from one member to another. A real build always sends it.
+#[cfg(not(simulated))]
+#[inline(always)]
+pub(crate) const fn fate(_from: u64, _to: u64) -> MessageFate {
+    MessageFate::Sent
+}
+
+#[cfg(simulated)]
+pub(crate) use simulated::fate;
+#[cfg(simulated)]
+pub use simulated::{MessageFateFn, decide};
+
+#[cfg(simulated)]
+mod simulated {
+    use super::MessageFate;
+    use std::cell::RefCell;
+
+    /// Callback that chooses the fate of a message, given the ids of its sender and receiver. It is called once per
+    /// message, on the simulation's thread.
+    pub type MessageFateFn = Box<dyn FnMut(u64, u64) -> MessageFate>;
+
+    thread_local! {
+        static FATES: RefCell<Option<MessageFateFn>> = const { RefCell::new(None) };
+    }
+
+    /// Sets the callback that chooses message fates for the simulation on this thread. With `None`, every message is
+    /// sent.
+    pub fn decide(fates: Option<MessageFateFn>) {
+        FATES.set(fates);
+    }
+
+    pub(crate) fn fate(from: u64, to: u64) -> MessageFate {
+        FATES.with_borrow_mut(|fates| {
+            let fates = fates.as_mut();
+            fates.map_or(MessageFate::Sent, |decide| decide(from, to))
+        })
+    }
+}

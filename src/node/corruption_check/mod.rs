@@ -1,0 +1,307 @@
+//! Corruption checks, as described under "Data Corruption" in etcd's documentation: members compare their states at one
+//! applied index. The leader checks periodically and raises the CORRUPT alarm for members that differ from the quorum.
+//! A starting member can also check before it serves clients, and stops if it differs.
+//!
+//! The check compares digests that apply computes anyway, so it costs one small RPC per member and reads no data.
+
+use super::event::LoopEvent;
+use super::{Node, NodeError, View};
+use crate::config::CorruptionCheckConfig;
+use crate::node::peer::timeouts::PeerTimeouts;
+use crate::pb::gatehousepb::DigestRequest;
+use crate::pb::gatehousepb::peer_client::PeerClient;
+use crate::platform::{ClientTls, ValueSetter, addresses_in};
+use crate::state::{Alarm, MemberRecord, MemberRole};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::{Instant, sleep};
+
+/// Background task that detects corruption by comparing this member's state digest with those of its peers.
+#[derive(Clone)]
+pub struct CorruptionChecker {
+    node: Node,
+    peer_tls: Option<ClientTls>,
+}
+
+/// State digests that the members reported for one applied index.
+struct DigestReports {
+    index: u64,
+    /// Digest of each member that responded, including this one, by id.
+    digests: BTreeMap<u64, u64>,
+    /// Ids of the voters that count towards a quorum.
+    voters: BTreeSet<u64>,
+}
+
+impl CorruptionChecker {
+    pub(super) fn new(node: Node, peer_tls: Option<ClientTls>) -> CorruptionChecker {
+        CorruptionChecker { node, peer_tls }
+    }
+
+    /// Runs the configured corruption checks for as long as the member runs. If the startup check is enabled, `verified`
+    /// is set once it passes. If it fails, `verified` stays unset and the member stops.
+    pub async fn run(self, verified: ValueSetter<bool>) {
+        let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
+        if at_start {
+            if !self.run_startup_check().await {
+                return;
+            }
+            verified.set(true);
+        }
+        let mut was_inconclusive = false;
+        while !every.is_zero() {
+            sleep(every).await;
+            was_inconclusive =
+                self.node.check_leads().is_ok() && self.run_periodic_check(was_inconclusive).await;
+        }
+    }
+
+    /// Runs one periodic check and raises the CORRUPT alarm for members with a divergent state. If missing responses
+    /// make the check inconclusive, returns true without an alarm, unless the previous check was inconclusive too.
+    async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
+        let view = self.node.view();
+        let Some(reports) = self.collect_digests(&view).await else {
+            return false;
+        };
+        if reports.is_inconclusive() && !was_inconclusive {
+            tracing::warn!(
+                index = reports.index,
+                "members have different data, and too few have answered to say who is right"
+            );
+            return true;
+        }
+        for id in reports.suspects() {
+            let alarm = Alarm::Corrupt;
+            let member = view.state.member(id);
+            if member.is_none_or(|member| member.alarms.contains(&alarm)) {
+                continue;
+            }
+            tracing::error!(
+                member = format!("{id:016x}"),
+                index = reports.index,
+                "its data differs from that of other members: raising the CORRUPT alarm"
+            );
+            let deadline = Instant::now() + self.node.config().request_timeout();
+            if let Err(reason) = self.node.raise_alarm(id, alarm, deadline).await {
+                tracing::warn!(%reason, "the alarm may be lost: it is raised again with the next comparison");
+            }
+        }
+        false
+    }
+
+    /// Repeats the check until a quorum has the same state as this member, and then returns true. If no quorum can have
+    /// that state, stops the member and returns false.
+    async fn run_startup_check(&self) -> bool {
+        loop {
+            let deadline = Instant::now() + self.node.config().request_timeout();
+            // Catch up first, because peers that are far ahead may no longer have the digest at this member's index.
+            match self.node.barrier(deadline).await {
+                Ok(view) => {
+                    let Some(reports) = self.collect_digests(&view).await else {
+                        continue;
+                    };
+                    match reports.status_of(self.node.member_id()) {
+                        CorruptionStatus::Consistent => return true,
+                        CorruptionStatus::Unknown => {
+                            tracing::warn!(
+                                answered = reports.digests.len(),
+                                voters = reports.voters.len(),
+                                "not ready: waiting for a majority to compare data with"
+                            );
+                        }
+                        CorruptionStatus::Diverged(others) => {
+                            let index = reports.index;
+                            // If the queue is full, the next iteration sends the event again. Once the member stops,
+                            // the next barrier fails.
+                            let _ = self.node.submit(LoopEvent::Diverged { index, others });
+                        }
+                    }
+                }
+                Err(NodeError::Stopped) => return false,
+                Err(reason) => {
+                    tracing::warn!(%reason, "not ready: waiting for a majority of the members");
+                }
+            }
+            sleep(self.node.config().heartbeat).await;
+        }
+    }
+
+    /// Requests the digest at the index of `view` from all started members, allowing three election timeouts to connect
+    /// and reach that index. Returns `None` if this member no longer has its own digest for the index.
+    async fn collect_digests(&self, view: &View) -> Option<DigestReports> {
+        let (own, index) = (self.node.member_id(), view.applied_index());
+        let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
+        let others = view.state.members().filter(started);
+        let others: Vec<(u64, &MemberRecord)> = others.filter(|(id, _)| *id != own).collect();
+        let voters = others.iter();
+        let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
+        let voters = voters.map(|(id, _)| *id).chain([own]).collect();
+        let requests: Vec<_> = others
+            .into_iter()
+            .map(|(id, member)| (id, addresses_in(&member.peer_urls)))
+            .filter(|(_, addresses)| !addresses.is_empty())
+            .map(|(id, addresses)| {
+                (
+                    id,
+                    tokio::spawn(self.clone().request_digest(addresses, index)),
+                )
+            })
+            .collect();
+        let mut digests = BTreeMap::from([(own, self.node.digest_at(index)?)]);
+        for (id, answer) in requests {
+            if let Ok(Some(digest)) = answer.await {
+                digests.insert(id, digest);
+            }
+        }
+        Some(DigestReports {
+            index,
+            digests,
+            voters,
+        })
+    }
+
+    /// Requests the digest at `index` from the member at `addresses`. Returns `None` if the request fails or the member
+    /// no longer has the digest.
+    async fn request_digest(self, addresses: Vec<String>, index: u64) -> Option<u64> {
+        let config = self.node.config();
+        let mut request = tonic::Request::new(DigestRequest {
+            cluster_id: config.cluster_id,
+            index,
+        });
+        let timeouts = PeerTimeouts::new(config);
+        request.set_timeout(timeouts.first_response);
+        let mut client = PeerClient::new(timeouts.channel(addresses, self.peer_tls.clone()));
+        let answer = client.digest(request).await.ok()?.into_inner();
+        answer.known.then_some(answer.digest)
+    }
+}
+
+/// Result of a corruption check for one member.
+#[derive(Debug, PartialEq, Eq)]
+enum CorruptionStatus {
+    /// A quorum has the same state as the member.
+    Consistent,
+    /// Too few voters responded to decide.
+    Unknown,
+    /// No quorum can have the member's state, because these voters have a different one.
+    Diverged(Vec<u64>),
+}
+
+impl DigestReports {
+    fn is_majority(&self, voters: usize) -> bool {
+        voters > self.voters.len() / 2
+    }
+
+    /// Returns the number of voters that reported `digest`.
+    fn votes(&self, digest: u64) -> usize {
+        let reported = self.digests.iter();
+        reported
+            .filter(|(id, reported)| **reported == digest && self.voters.contains(id))
+            .count()
+    }
+
+    /// Returns the digest that a quorum reported, if there is one.
+    fn quorum_digest(&self) -> Option<u64> {
+        let mut all = self.digests.values().copied();
+        all.find(|digest| self.is_majority(self.votes(*digest)))
+    }
+
+    fn differ(&self) -> bool {
+        let all = self.digests.values();
+        all.collect::<BTreeSet<_>>().len() > 1
+    }
+
+    /// Whether the digests differ without a quorum for any of them, and voters that did not respond could still decide
+    /// it.
+    fn is_inconclusive(&self) -> bool {
+        let mut voters = self.voters.iter();
+        let is_silent = voters.any(|id| !self.digests.contains_key(id));
+        self.differ() && self.quorum_digest().is_none() && is_silent
+    }
+
+    /// Returns the members whose digest differs from the quorum's. If the digests differ and none has a quorum, returns
+    /// every member that responded.
+    fn suspects(&self) -> Vec<u64> {
+        let (differ, quorum_digest) = (self.differ(), self.quorum_digest());
+        let is_suspect = |digest: u64| {
+            differ && quorum_digest.is_none_or(|quorum_digest| quorum_digest != digest)
+        };
+        let reported = self.digests.iter();
+        reported
+            .filter(|(_, digest)| is_suspect(**digest))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    fn status_of(&self, own: u64) -> CorruptionStatus {
+        let digest = self.digests[&own];
+        if self.is_majority(self.votes(digest)) {
+            return CorruptionStatus::Consistent;
+        }
+        let others = self.digests.iter();
+        let others =
+            others.filter(|(id, reported)| **reported != digest && self.voters.contains(id));
+        let others: Vec<u64> = others.map(|(id, _)| *id).collect();
+        if self.is_majority(self.voters.len() - others.len()) {
+            CorruptionStatus::Unknown
+        } else {
+            CorruptionStatus::Diverged(others)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Builds the reports of members 1, 2 and so on. The first `voters` members are voters, and a digest of 0 means no
+    /// response.
+    fn digest_reports(voters: u64, digests: &[u64]) -> DigestReports {
+        let digests = (1..).zip(digests.iter().copied());
+        DigestReports {
+            index: 9,
+            digests: digests.filter(|(_, digest)| *digest > 0).collect(),
+            voters: (1..=voters).collect(),
+        }
+    }
+
+    #[test]
+    fn members_that_differ_from_the_quorum_are_suspects() {
+        for (voters, digests, suspects, is_inconclusive) in [
+            (1, &[7][..], &[][..], false),
+            (3, &[7, 7, 7], &[], false),
+            (3, &[7, 0, 0], &[], false),
+            (3, &[7, 7, 8], &[3], false),
+            // The member that runs the check can be a suspect too.
+            (3, &[8, 7, 7], &[1], false),
+            // Without a quorum, every member that responded is a suspect.
+            (3, &[7, 8, 0], &[1, 2], true),
+            (3, &[7, 8, 9], &[1, 2, 3], false),
+            (2, &[7, 8], &[1, 2], false),
+            // A learner is checked but does not count towards the quorum.
+            (1, &[7, 8], &[2], false),
+        ] {
+            let reports = digest_reports(voters, digests);
+            assert_eq!(reports.suspects(), suspects, "{digests:?}");
+            assert_eq!(reports.is_inconclusive(), is_inconclusive, "{digests:?}");
+        }
+    }
+
+    #[test]
+    fn startup_check_passes_with_a_matching_quorum_and_fails_if_none_is_possible() {
+        for (voters, digests, status) in [
+            (1, &[7][..], CorruptionStatus::Consistent),
+            (3, &[7, 7, 0], CorruptionStatus::Consistent),
+            (3, &[7, 7, 8], CorruptionStatus::Consistent),
+            (3, &[7, 0, 0], CorruptionStatus::Unknown),
+            (3, &[7, 8, 0], CorruptionStatus::Unknown),
+            (3, &[7, 8, 8], CorruptionStatus::Diverged(vec![2, 3])),
+            (3, &[7, 8, 9], CorruptionStatus::Diverged(vec![2, 3])),
+            (2, &[7, 8], CorruptionStatus::Diverged(vec![2])),
+        ] {
+            assert_eq!(
+                digest_reports(voters, digests).status_of(1),
+                status,
+                "{digests:?}"
+            );
+        }
+    }
+}

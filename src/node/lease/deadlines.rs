@@ -1,0 +1,200 @@
+//! Lease deadlines on this member's monotonic clock. The log records only grants, renewals and revocations, so every
+//! member tracks deadlines in case it becomes the leader. The caller passes in the time.
+
+use crate::state::LeaseRecord;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Deadlines of all leases.
+#[derive(Debug, Default)]
+pub(in crate::node) struct LeaseDeadlines {
+    leases: BTreeMap<i64, TrackedLease>,
+    /// Deadline and id of each lease, ordered by deadline.
+    order: BTreeSet<(Duration, i64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct TrackedLease {
+    record: LeaseRecord,
+    deadline: Duration,
+}
+
+/// A lease whose deadline has passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::node) struct ExpiredLease {
+    pub(in crate::node) id: i64,
+    /// Log index of the lease's last renewal.
+    pub(in crate::node) renewed_index: u64,
+}
+
+impl LeaseDeadlines {
+    /// Rebuilds the deadlines after a restart or a snapshot. The time of each lease's last renewal is unknown, so a
+    /// lease gets the remaining time of its last checkpoint, or else its full TTL.
+    pub(in crate::node) fn restore(
+        now: Duration,
+        leases: BTreeMap<i64, LeaseRecord>,
+    ) -> LeaseDeadlines {
+        let mut deadlines = LeaseDeadlines::default();
+        for (id, record) in leases {
+            deadlines.applied(now, id, Some(record));
+        }
+        deadlines
+    }
+
+    /// Updates the deadline of lease `id` after an entry changed it. A `record` of `None` means that the lease was
+    /// deleted.
+    pub(in crate::node) fn applied(&mut self, now: Duration, id: i64, record: Option<LeaseRecord>) {
+        let known = self.leases.get(&id).copied();
+        let Some(record) = record else {
+            if let Some(known) = known {
+                self.order.remove(&(known.deadline, id));
+                self.leases.remove(&id);
+            }
+            return;
+        };
+        let same_renewal = known.filter(|known| known.record.renewed_index == record.renewed_index);
+        let deadline = match same_renewal {
+            // A checkpoint does not move the deadline on a member that has seen the renewal itself.
+            Some(known) => known.deadline,
+            None => now + time_left(&record),
+        };
+        self.set(id, TrackedLease { record, deadline });
+    }
+
+    /// Postpones every deadline before `earliest` to `earliest`.
+    pub(in crate::node) fn postpone_until(&mut self, earliest: Duration) {
+        let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
+        for id in early {
+            let record = self.leases[&id].record;
+            let deadline = earliest;
+            self.set(id, TrackedLease { record, deadline });
+        }
+    }
+
+    /// Returns the expired leases, the longest overdue first.
+    pub(in crate::node) fn due(&self, now: Duration) -> impl Iterator<Item = ExpiredLease> {
+        self.until(now).map(|(_, id)| ExpiredLease {
+            id: *id,
+            renewed_index: self.leases[id].record.renewed_index,
+        })
+    }
+
+    /// Returns the remaining time of lease `id`, or `None` if the lease is unknown.
+    pub(in crate::node) fn left(&self, now: Duration, id: i64) -> Option<Duration> {
+        let time = self.leases.get(&id)?;
+        Some(time.deadline.saturating_sub(now))
+    }
+
+    /// Returns the id and remaining seconds of each lease that needs a checkpoint, because its remaining time is at
+    /// least `interval` below the time recorded in the log.
+    pub(in crate::node) fn checkpoints(
+        &self,
+        now: Duration,
+        interval: Duration,
+    ) -> impl Iterator<Item = (i64, i64)> {
+        self.leases.iter().filter_map(move |(id, time)| {
+            let left = time.deadline.saturating_sub(now);
+            let seconds = i64::try_from(left.as_secs())
+                .ok()
+                .filter(|left| *left > 0)?;
+            (left + interval <= time_left(&time.record)).then_some((*id, seconds))
+        })
+    }
+
+    fn until(&self, moment: Duration) -> impl Iterator<Item = &(Duration, i64)> {
+        self.order.range(..=(moment, i64::MAX))
+    }
+
+    fn set(&mut self, id: i64, time: TrackedLease) {
+        if let Some(before) = self.leases.insert(id, time) {
+            self.order.remove(&(before.deadline, id));
+        }
+        self.order.insert((time.deadline, id));
+    }
+}
+
+/// Returns the remaining time that the log records for a lease: its last checkpoint, or else its TTL.
+fn time_left(record: &LeaseRecord) -> Duration {
+    let seconds = if record.remaining_ttl > 0 {
+        record.remaining_ttl
+    } else {
+        record.ttl
+    };
+    Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn seconds(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    fn record(ttl: i64, remaining_ttl: i64, renewed_index: u64) -> Option<LeaseRecord> {
+        Some(LeaseRecord {
+            ttl,
+            remaining_ttl,
+            renewed_index,
+        })
+    }
+
+    fn due(deadlines: &LeaseDeadlines, now: u64) -> Vec<(i64, u64)> {
+        let due = deadlines.due(seconds(now));
+        due.map(|due| (due.id, due.renewed_index)).collect()
+    }
+
+    #[test]
+    fn lease_expires_one_ttl_after_its_last_renewal() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(100), 7, record(10, 0, 1));
+        deadlines.applied(seconds(101), 8, record(5, 0, 2));
+        assert_eq!(due(&deadlines, 105), []);
+        assert_eq!(due(&deadlines, 106), [(8, 2)]);
+        deadlines.applied(seconds(106), 8, record(5, 0, 3));
+        assert_eq!(due(&deadlines, 110), [(7, 1)]);
+        assert_eq!(due(&deadlines, 111), [(7, 1), (8, 3)]);
+        assert_eq!(deadlines.left(seconds(104), 7), Some(seconds(6)));
+        deadlines.applied(seconds(111), 7, None);
+        assert_eq!(due(&deadlines, 200), [(8, 3)]);
+        assert_eq!(deadlines.left(seconds(111), 7), None);
+    }
+
+    #[test]
+    fn checkpoint_sets_deadline_only_on_members_that_missed_the_renewal() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(100, 0, 1));
+        deadlines.applied(seconds(50), 7, record(100, 60, 1));
+        assert_eq!(deadlines.left(seconds(50), 7), Some(seconds(50)));
+        let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
+        let started = LeaseDeadlines::restore(seconds(3), leases);
+        assert_eq!(started.left(seconds(3), 7), Some(seconds(60)));
+    }
+
+    #[test]
+    fn new_leader_postpones_imminent_expiries() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(10, 0, 1));
+        deadlines.applied(seconds(0), 8, record(20, 0, 2));
+        deadlines.postpone_until(seconds(15));
+        assert_eq!(due(&deadlines, 14), []);
+        assert_eq!(due(&deadlines, 15), [(7, 1)]);
+        assert_eq!(due(&deadlines, 20), [(7, 1), (8, 2)]);
+    }
+
+    #[test]
+    fn lease_is_checkpointed_once_per_interval() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(1000, 0, 1));
+        deadlines.applied(seconds(0), 8, record(10, 0, 2));
+        let checkpoints = |deadlines: &LeaseDeadlines, now| -> Vec<_> {
+            deadlines.checkpoints(seconds(now), seconds(300)).collect()
+        };
+        assert_eq!(checkpoints(&deadlines, 299), []);
+        assert_eq!(checkpoints(&deadlines, 300), [(7, 700)]);
+        deadlines.applied(seconds(300), 7, record(1000, 700, 1));
+        assert_eq!(checkpoints(&deadlines, 599), []);
+        assert_eq!(checkpoints(&deadlines, 600), [(7, 400)]);
+        assert_eq!(checkpoints(&deadlines, 1000), [], "it is due");
+    }
+}

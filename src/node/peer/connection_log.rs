@@ -1,0 +1,103 @@
+//! Logs the state of the connection to one peer. Each failure reason is logged once instead of on every attempt, so
+//! that a peer that is down for hours does not flood the log.
+
+use crate::node::peer::service::CLUSTER_ID_MISMATCH;
+use std::collections::BTreeSet;
+use std::error::Error as _;
+use tonic::Status;
+
+/// Maximum number of distinct failure reasons logged until the peer is connected again.
+const REASONS_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct PeerConnectionLog {
+    /// Failure reasons logged since the peer was last connected.
+    logged: BTreeSet<String>,
+    /// Whether the peer rejects this member's messages. While it does, successful connections are not logged.
+    is_rejected: bool,
+}
+
+impl PeerConnectionLog {
+    pub(super) fn connected(&mut self, peer: &str) {
+        if !self.is_rejected {
+            tracing::info!(peer, "connected");
+            self.logged.clear();
+        }
+    }
+
+    /// Logs the end of a stream, with the peer's error status if it sent one.
+    pub(super) fn ended(&mut self, peer: &str, end: Option<&Status>) {
+        match end {
+            Some(end) if end.message().starts_with(CLUSTER_ID_MISMATCH) => {
+                self.is_rejected = true;
+                self.warn_once(
+                    peer,
+                    end.message().to_owned(),
+                    "refuses this member, trying again",
+                );
+            }
+            _ => self.unreachable(
+                peer,
+                end.map_or_else(|| "connection closed".to_owned(), error_chain),
+            ),
+        }
+    }
+
+    /// Logs that the peer cannot be reached.
+    pub(super) fn unreachable(&mut self, peer: &str, reason: String) {
+        self.is_rejected = false;
+        self.warn_once(peer, reason, "cannot be reached, trying again");
+    }
+
+    fn warn_once(&mut self, peer: &str, reason: String, what: &str) {
+        if self.logged.len() < REASONS_MAX && !self.logged.contains(&reason) {
+            tracing::warn!(peer, reason, "{what}");
+            self.logged.insert(reason);
+        }
+    }
+}
+
+/// Formats `status` with its chain of source errors.
+pub(super) fn error_chain(status: &Status) -> String {
+    let mut text = status.message().to_owned();
+    let mut source = status.source();
+    while let Some(error) = source {
+        let error_text = error.to_string();
+        if !text.contains(&error_text) {
+            text = format!("{text}: {error_text}");
+        }
+        source = error.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CLUSTER_ID_MISMATCH, PeerConnectionLog};
+    use tonic::Status;
+
+    #[test]
+    fn each_failure_is_logged_once_until_reconnected() {
+        let mut log = PeerConnectionLog::default();
+        for _ in 0..3 {
+            log.unreachable("n2", "refused".to_owned());
+            log.unreachable("n2", "timed out".to_owned());
+        }
+        assert_eq!(log.logged.len(), 2);
+        log.connected("n2");
+        assert!(log.logged.is_empty());
+    }
+
+    #[test]
+    fn reconnecting_to_a_rejecting_peer_does_not_repeat_the_warning() {
+        let mut log = PeerConnectionLog::default();
+        for _ in 0..3 {
+            log.connected("n2");
+            log.ended(
+                "n2",
+                Some(&Status::failed_precondition(CLUSTER_ID_MISMATCH)),
+            );
+            assert_eq!(log.logged.len(), 1);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Send state of a pending proposal. It determines which error the caller reports on timeout, and whether the event
+//! loop may still send the proposal. Both sides update the same atomic value, so a proposal reported as "definitely not
+//! proposed" is never sent afterwards.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// The proposal has never left this member.
+const WAITING: u8 = 0;
+/// The proposal was sent to a leader and may be applied.
+const SENT: u8 = 1;
+/// The proposal was sent but will definitely not be applied, so it may be sent again.
+const RETRYABLE: u8 = 2;
+/// The caller has stopped waiting, so the proposal must not be sent.
+const ABANDONED: u8 = 3;
+/// The outcome is unknown, because this member installed a snapshot that may cover the entry.
+const OUTCOME_UNKNOWN: u8 = 4;
+
+#[derive(Debug, Default)]
+pub(in crate::node) struct ProposalSendState(AtomicU8);
+
+impl ProposalSendState {
+    /// Marks the proposal as sent and returns true, or returns false if it must not be sent now.
+    pub(in crate::node) fn send(&self) -> bool {
+        let send = |stage| matches!(stage, WAITING | RETRYABLE).then_some(SENT);
+        self.0
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, send)
+            .is_ok()
+    }
+
+    /// Records that the sent proposal will definitely not be applied, so it may be sent again.
+    pub(in crate::node) fn mark_retryable(&self) {
+        let update = |stage| (stage == SENT).then_some(RETRYABLE);
+        // An abandoned proposal stays abandoned.
+        let _ = self
+            .0
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
+    }
+
+    /// Records that this member will never learn whether the proposal was applied. The proposal is not sent again.
+    pub(in crate::node) fn mark_outcome_unknown(&self) {
+        let update = |stage| (stage != ABANDONED).then_some(OUTCOME_UNKNOWN);
+        let _ = self
+            .0
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
+    }
+
+    /// Whether a snapshot install has made the outcome unknown.
+    pub(in crate::node) fn is_outcome_unknown(&self) -> bool {
+        self.0.load(Ordering::SeqCst) == OUTCOME_UNKNOWN
+    }
+
+    /// Records that the caller has stopped waiting. Returns true if the proposal never left this member, in which case
+    /// it never will.
+    pub(in crate::node) fn abandon(&self) -> bool {
+        self.0.swap(ABANDONED, Ordering::SeqCst) == WAITING
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn abandoned_proposal_is_not_sent() {
+        let stage = ProposalSendState::default();
+        assert!(stage.abandon());
+        assert!(!stage.send());
+    }
+
+    #[test]
+    fn sent_proposal_is_resent_only_after_it_is_marked_retryable() {
+        let stage = ProposalSendState::default();
+        assert!(stage.send());
+        assert!(!stage.send());
+        stage.mark_retryable();
+        assert!(stage.send());
+    }
+
+    #[test]
+    fn proposal_with_unknown_outcome_is_not_resent_or_reported_unsent() {
+        let stage = ProposalSendState::default();
+        assert!(stage.send());
+        stage.mark_outcome_unknown();
+        assert!(stage.is_outcome_unknown());
+        stage.mark_retryable();
+        assert!(!stage.send());
+        assert!(!stage.abandon());
+    }
+
+    #[test]
+    fn proposal_that_was_sent_once_is_never_reported_unsent() {
+        let stage = ProposalSendState::default();
+        assert!(stage.send());
+        stage.mark_retryable();
+        assert!(!stage.abandon());
+    }
+}

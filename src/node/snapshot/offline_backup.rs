@@ -1,0 +1,47 @@
+//! Creates a backup from the store of a stopped member, for disaster recovery.
+
+use crate::node::conf_change::command_in;
+use crate::node::failure::MemberError;
+use crate::node::open_store::open_as;
+use crate::platform::{Disk, blocking};
+use crate::state::{State, Version};
+use crate::storage::{Backup, Durability, LoadedStore, Storage};
+
+/// Maximum size of the entries read in one batch, in bytes.
+const ENTRIES_BYTES: u64 = 16 << 20;
+
+/// Creates a backup from a copy of a stopped member's disk.
+///
+/// The whole log is applied as if it were committed, because this member may hold an acknowledged write without knowing
+/// that it was committed. No member may be started from `copy` afterwards.
+///
+/// # Errors
+/// Returns the errors that starting a member on this disk would return.
+pub async fn back_up(copy: &Disk) -> Result<Backup, MemberError> {
+    // The ids are unknown here and are read from the store.
+    let (storage, loaded, _) = open_as((0, 0), (&[], Version::OLDEST), false, copy).await?;
+    blocking(|| {
+        apply_all(&storage, loaded)?;
+        Backup::new(storage.snapshot()?).map_err(MemberError::Disk)
+    })
+}
+
+fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> {
+    let mut state = State::restore(loaded.image);
+    loop {
+        let next = state.meta().applied_index + 1;
+        if next > loaded.last_index {
+            break;
+        }
+        for entry in storage.entries(next, loaded.last_index + 1, ENTRIES_BYTES)? {
+            let index = entry.index;
+            let command = command_in(&entry);
+            let command = command.map_err(|cause| MemberError::Entry { index, cause })?;
+            let applied = state.apply(index, entry.term, command, &storage.reader()?)?;
+            storage.buffer_writes(&applied.writes);
+        }
+    }
+    storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
+    storage.begin(Durability::Synced)?.commit()?;
+    Ok(())
+}

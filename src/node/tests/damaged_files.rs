@@ -1,0 +1,465 @@
+//! Fuzzes the files of a data directory. A member that starts on damaged files must either report an error or recover
+//! everything that it acknowledged.
+
+use super::super::member::RunningMember;
+use super::super::open_store::open;
+use super::super::{MemberError, Node};
+use crate::config::{Config, Member as ConfigMember, TOKEN_LIMITS, VersionConfig};
+use crate::observer::NoopObserver;
+use crate::platform::{Clock, Disk};
+use crate::state::{
+    Authenticate, Caller, Command, Op, PasswordHash, Permission, PermissionKind, Put, RawRange,
+    State, TokenKind, UserAdd, Values as _,
+};
+use crate::storage::{Durability, StorageError};
+use crate::wire::entry;
+use bytes::Bytes;
+use raft::eraftpb::{Entry, HardState};
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+const SEED: u64 = 20_240;
+const MUTATIONS: u64 = 2_500;
+/// Time after which a start counts as hung.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const STORE: &str = "member.redb";
+const COMMITS: &str = "member.commits";
+const JOURNAL: &str = "member.journal";
+const BLOBS: &str = "member.blobs";
+const SECTOR: usize = 512;
+const PAGE: usize = 4096;
+
+/// SplitMix64 random number generator. A copy of the one in `platform/seeded_rng.rs`, which exists only in simulation
+/// builds.
+struct SplitMix64(u64);
+
+impl SplitMix64 {
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.0;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        usize::try_from(self.next() % limit.max(1) as u64).unwrap()
+    }
+
+    fn bytes(&mut self, count: usize) -> Vec<u8> {
+        (0..count).map(|_| self.next().to_le_bytes()[0]).collect()
+    }
+}
+
+/// Contents of the files in a data directory, by file name.
+type DataFiles = BTreeMap<&'static str, Vec<u8>>;
+
+/// All data that a member recovers from a data directory.
+#[derive(Debug, PartialEq)]
+struct RecoveredContent {
+    state: State,
+    values: Vec<Bytes>,
+    hard_state: HardState,
+    entries: Vec<Entry>,
+}
+
+fn config() -> Config {
+    let member = ConfigMember {
+        id: 1,
+        name: "m1".to_owned(),
+        peer_address: "127.0.0.1:1".to_owned(),
+    };
+    Config::for_test(1, vec![member])
+}
+
+/// Creates a temporary directory, in memory if possible, to spare the disk.
+fn directory() -> TempDir {
+    TempDir::new_in("/dev/shm")
+        .or_else(|_| TempDir::new())
+        .unwrap()
+}
+
+fn disk(directory: &Path) -> Disk {
+    Disk::file(directory.join(STORE))
+}
+
+fn read(directory: &Path) -> DataFiles {
+    let file = |name| (name, std::fs::read(directory.join(name)).unwrap());
+    [STORE, COMMITS, JOURNAL, BLOBS].map(file).into()
+}
+
+fn write(directory: &Path, files: &DataFiles) {
+    for (name, bytes) in files {
+        std::fs::write(directory.join(name), bytes).unwrap();
+    }
+}
+
+/// Starts a member on `directory`, applies `ops` and stops it. Returns the files as they were before the stop, as a
+/// kill would leave them.
+async fn run(directory: &Path, ops: Vec<Op>) -> DataFiles {
+    let (stop, stopped) = watch::channel(false);
+    let (config, disk) = (config(), disk(directory));
+    let observer = Arc::new(NoopObserver);
+    let member = RunningMember::start(config, disk, Clock::system(), observer, None, stopped);
+    let member = member.await.unwrap();
+    for op in ops {
+        propose(&member.node, op).await;
+    }
+    // The commit counter is written with a pause between updates, so wait for its last update.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let killed = read(directory);
+    stop.send_replace(true);
+    member.task.await.unwrap().unwrap();
+    killed
+}
+
+async fn propose(node: &Node, op: Op) {
+    let command = Command {
+        request_id: node.next_request_id(),
+        caller: Caller::ANONYMOUS,
+        op,
+    };
+    let outcome = node.propose(command, Instant::now() + TIMEOUT).await;
+    let result = outcome.unwrap().result;
+    assert!(result.is_ok(), "{result:?}");
+}
+
+fn put(key: String, value: usize) -> Op {
+    Op::Put(Put {
+        key: key.into(),
+        value: vec![b'v'; value].into(),
+        ..Put::default()
+    })
+}
+
+/// Returns puts and, if `auth` is set, operations that create users, roles and tokens. Auth is enabled late because the
+/// test proposes anonymously.
+fn ops(auth: bool) -> Vec<Op> {
+    let mut ops: Vec<Op> = (0..40)
+        .map(|at| put(format!("foo/{}", at % 15), at * 50))
+        .collect();
+    if !auth {
+        return ops;
+    }
+    let range = RawRange {
+        key: Bytes::from_static(b"foo/"),
+        range_end: Bytes::from_static(b"foo0"),
+    };
+    for name in ["root", "alice", "bob"] {
+        ops.push(Op::UserAdd(UserAdd {
+            name: name.into(),
+            password: PasswordHash(Bytes::from_static(b"$2b$04$hash")),
+            no_password: false,
+        }));
+        ops.push(Op::RoleAdd(name.into()));
+        ops.push(Op::UserGrantRole(name.into(), name.into()));
+    }
+    ops.push(Op::RoleGrantPermission(
+        "alice".into(),
+        Some(Permission {
+            kind: PermissionKind::ReadWrite,
+            range,
+        }),
+    ));
+    ops.push(Op::AuthEnable);
+    ops.extend((0..5).map(|at| {
+        Op::Authenticate(Authenticate {
+            user: "alice".into(),
+            // The auth revision at which alice was created, after root, its role and its grant.
+            epoch: 5,
+            kind: TokenKind::Simple,
+            prefix_hash: [at; 32],
+            limits: TOKEN_LIMITS,
+        })
+    }));
+    ops
+}
+
+/// Opens `directory` as a starting member does, applies the whole log, and returns the recovered data.
+async fn start(directory: &Path) -> Result<RecoveredContent, MemberError> {
+    let (storage, loaded, commits) = open(
+        &config(),
+        VersionConfig::default(),
+        false,
+        true,
+        &disk(directory),
+    )
+    .await?;
+    let (first, end) = (loaded.first_index, loaded.last_index + 1);
+    let entries = storage.entries(first, end, u64::MAX)?;
+    let mut state = State::restore(loaded.image);
+    for entry in &entries {
+        if entry.index > state.meta().applied_index {
+            let command = (!entry.data.is_empty()).then(|| entry::decode(&entry.data).unwrap());
+            let applied = state.apply(entry.index, entry.term, command, &storage.reader()?)?;
+            storage.buffer_writes(&applied.writes);
+        }
+    }
+    storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
+    let number = storage.begin(Durability::Synced)?.commit()?;
+    commits.record(number).map_err(MemberError::Disk)?;
+    let reader = storage.reader()?;
+    let image = state.image();
+    let history = image.history.keys();
+    let values = history.map(|at| reader.value(*at));
+    Ok(RecoveredContent {
+        values: values.collect::<Result<_, _>>()?,
+        hard_state: loaded.hard_state,
+        entries,
+        state,
+    })
+}
+
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().unwrap();
+    let output = runtime.block_on(future);
+    // Do not wait for the thread that writes the commit counter, which sleeps after each update.
+    runtime.shutdown_background();
+    output
+}
+
+/// A data directory at three points of a short run.
+struct DataDirStates {
+    /// After the first half of the run and a clean shutdown.
+    older: DataFiles,
+    /// At the end of the run, as a kill would leave it.
+    killed: DataFiles,
+    /// At the end of the run, after a clean shutdown.
+    stopped: DataFiles,
+}
+
+fn record_data_dir_states() -> DataDirStates {
+    let dir = directory();
+    let path = dir.path();
+    let killed = block_on(async {
+        run(path, ops(false)).await;
+        let older = read(path);
+        let killed = run(path, ops(true)).await;
+        (older, killed)
+    });
+    let (older, killed) = killed;
+    DataDirStates {
+        older,
+        killed,
+        stopped: read(path),
+    }
+}
+
+const DAMAGE_KINDS: [&str; 12] = [
+    "a changed byte",
+    "changed bytes",
+    "a changed byte in the head",
+    "a zeroed sector",
+    "a zeroed page",
+    "swapped sectors",
+    "swapped pages",
+    "an older page",
+    "a truncation",
+    "an extension",
+    "an older file",
+    "a deleted file",
+];
+
+/// Applies one random kind of damage to one of `files`. Returns the kind's index and a description.
+fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64) -> (usize, String) {
+    let name = match rng.below(10) {
+        0 => COMMITS,
+        1 | 2 => JOURNAL,
+        3 | 4 => BLOBS,
+        _ => STORE,
+    };
+    let kind = rng.below(DAMAGE_KINDS.len());
+    let bytes = files.get_mut(name).unwrap();
+    let at = random_offset(bytes, rng);
+    let sector = at / SECTOR * SECTOR;
+    let page = at / PAGE * PAGE;
+    match kind {
+        0 => bytes[at] ^= 1 << rng.below(8),
+        1 => {
+            let end = (at + 1 + rng.below(300)).min(bytes.len());
+            let noise = rng.bytes(end - at);
+            bytes[at..end].copy_from_slice(&noise);
+        }
+        2 => bytes[at % SECTOR] = rng.bytes(1)[0],
+        3 => bytes[sector..sector + SECTOR].fill(0),
+        4 => bytes[page..page + PAGE].fill(0),
+        5 => swap(bytes, sector, rng, SECTOR),
+        6 => swap(bytes, page, rng, PAGE),
+        7 => {
+            let old = older[name].get(page..page + PAGE);
+            bytes[page..page + PAGE].copy_from_slice(old.unwrap_or(&[0; PAGE]));
+        }
+        8 => bytes.truncate(if rng.below(2) == 0 { at } else { page }),
+        9 => {
+            let more = 1 + rng.below(2 * PAGE);
+            let zero = rng.below(2) == 0;
+            let noise = rng.bytes(more);
+            bytes.extend(noise.into_iter().map(|byte| if zero { 0 } else { byte }));
+        }
+        10 => bytes.clone_from(&older[name]),
+        _ => {
+            files.remove(name);
+        }
+    }
+    (kind, format!("{} at {at} of {name}", DAMAGE_KINDS[kind]))
+}
+
+/// Returns a random offset in the file, preferring pages that are not all zeros.
+fn random_offset(bytes: &[u8], rng: &mut SplitMix64) -> usize {
+    for _ in 0..20 {
+        let at = rng.below(bytes.len());
+        let page = at / PAGE * PAGE;
+        if bytes[page..page + PAGE].iter().any(|byte| *byte != 0) {
+            return at;
+        }
+    }
+    rng.below(bytes.len())
+}
+
+fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64, size: usize) {
+    let other = random_offset(bytes, rng) / size * size;
+    for at in 0..size {
+        bytes.swap(one + at, other + at);
+    }
+}
+
+#[derive(Default)]
+struct DamageCounts {
+    refused: u64,
+    served: u64,
+}
+
+/// Runs all mutations, sending a description of each one before it starts.
+fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
+    let states = record_data_dir_states();
+    let baselines = [&states.killed, &states.stopped].map(|files| {
+        let dir = directory();
+        write(dir.path(), files);
+        let content = block_on(start(dir.path())).unwrap();
+        assert_eq!(content.state.image().tokens.len(), 5);
+        (files, content)
+    });
+    let mut rng = SplitMix64(SEED);
+    let mut tallies: [DamageCounts; DAMAGE_KINDS.len()] = Default::default();
+    for number in 0..MUTATIONS {
+        let (intact, expected) = &baselines[rng.below(2)];
+        let mut files = (*intact).clone();
+        let (kind, description) = damage(&mut files, &states.older, &mut rng);
+        let description = format!("mutation {number} of seed {SEED}: {description}");
+        progress.send(description.clone()).unwrap();
+        let dir = directory();
+        write(dir.path(), &files);
+        let started = catch_unwind(AssertUnwindSafe(|| block_on(start(dir.path()))));
+        match started.unwrap_or_else(|_| panic!("{description}: a panic")) {
+            Ok(content) => {
+                assert!(content == *expected, "{description}: wrong content");
+                tallies[kind].served += 1;
+            }
+            Err(error) => {
+                let text = error.to_string();
+                // Only an error from opening must name the directory. Values are read on demand, after the member has
+                // logged its paths at startup.
+                let is_refused = matches!(error, MemberError::Open { .. });
+                let named = text.contains(&dir.path().display().to_string());
+                assert!(named || !is_refused, "{description}: {text}");
+                assert!(
+                    files != **intact,
+                    "{description}: nothing changed, and refused: {text}"
+                );
+                tallies[kind].refused += 1;
+            }
+        }
+    }
+    tallies
+}
+
+#[test]
+fn start_on_damaged_files_fails_or_recovers_all_data() {
+    eprintln!("seed {SEED}, {MUTATIONS} mutations");
+    let (progress, progress_receiver) = mpsc::channel();
+    let fuzzer = std::thread::spawn(move || fuzz(&progress));
+    let mut last = "the sound life".to_owned();
+    loop {
+        match progress_receiver.recv_timeout(TIMEOUT) {
+            Ok(description) => last = description,
+            Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            Err(mpsc::RecvTimeoutError::Timeout) => panic!("{last}: hangs"),
+        }
+    }
+    let tallies = fuzzer.join().unwrap_or_else(|_| panic!("{last}: failed"));
+    for (kind, DamageCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
+        eprintln!("{kind}: {refused} refused, {served} without harm");
+        assert!(refused + served > 0, "{kind} was never tried");
+    }
+    let refused: u64 = tallies.iter().map(|tally| tally.refused).sum();
+    assert!(refused > MUTATIONS / 4, "damage must be noticed: {refused}");
+}
+
+fn open_error(files: &DataFiles) -> StorageError {
+    let dir: PathBuf = directory().keep();
+    write(&dir, files);
+    let refused = block_on(start(&dir));
+    std::fs::remove_dir_all(&dir).unwrap();
+    match refused {
+        Err(MemberError::Open { cause, .. }) => cause,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn rolled_back_store_is_rejected() {
+    let states = record_data_dir_states();
+    let older = states.older[STORE].clone();
+    for now in [&states.killed, &states.stopped] {
+        let mut files = now.clone();
+        files.insert(STORE, older.clone());
+        let refused = open_error(&files);
+        let is_other_journal = matches!(refused, StorageError::OtherJournal { .. });
+        assert!(is_other_journal, "{refused}");
+        // Even if the journal and the blobs are rolled back too, the commit counter detects it.
+        for name in [JOURNAL, BLOBS] {
+            files.insert(name, states.older[name].clone());
+        }
+        let refused = open_error(&files);
+        assert!(
+            matches!(refused, StorageError::LostCommits { found, noted, missing }
+                if missing == noted - found && missing > 0),
+            "{refused}"
+        );
+    }
+}
+
+#[test]
+fn store_or_commit_counter_without_its_counterpart_is_rejected() {
+    let states = record_data_dir_states();
+    let mut without = states.stopped.clone();
+    without.remove(STORE);
+    assert!(matches!(
+        open_error(&without),
+        StorageError::LostStore { .. }
+    ));
+    without.remove(COMMITS);
+    let text = open_error(&without).to_string();
+    assert!(text.contains("there is a journal, but the store"), "{text}");
+    let mut without = states.stopped.clone();
+    without.remove(COMMITS);
+    let missing = StorageError::Uncounted { what: "missing" };
+    assert_eq!(open_error(&without).to_string(), missing.to_string());
+    let mut blank = states.stopped.clone();
+    blank.insert(COMMITS, vec![0; 8192]);
+    let damaged = StorageError::Uncounted { what: "damaged" };
+    assert_eq!(open_error(&blank).to_string(), damaged.to_string());
+    let mut foreign = states.stopped;
+    foreign.insert(COMMITS, record_data_dir_states().stopped[COMMITS].clone());
+    assert!(matches!(
+        open_error(&foreign),
+        StorageError::ForeignCounter { .. }
+    ));
+}

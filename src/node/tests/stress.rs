@@ -1,0 +1,157 @@
+//! Stress test that combines crashes during commits, partitions and pauses under write load.
+
+use super::cluster::{HEARTBEAT, NodeTestCluster, TIMEOUT, read, simulate, write};
+use crate::config::TOKEN_TTL;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const SEEDS: u64 = 50;
+const FAULTS: u64 = 8;
+const WRITERS: u64 = 4;
+/// Truncation threshold, low enough that most members need a snapshot after a fault.
+const SNAPSHOT_COUNT: u64 = 10;
+
+/// Random number generator. Each task has its own, so that an extra random value in one task does not affect the
+/// others.
+struct SplitMix64Rng(u64);
+
+impl SplitMix64Rng {
+    fn below(&mut self, bound: u64) -> u64 {
+        // SplitMix64.
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.0;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (z ^ (z >> 31)) % bound
+    }
+
+    fn millis(&mut self, from: u64, to: u64) -> Duration {
+        Duration::from_millis(from + self.below(to - from))
+    }
+}
+
+#[test]
+fn members_agree_and_keep_acknowledged_writes_under_random_faults() {
+    let (acknowledged, installed) = (AtomicU64::new(0), AtomicU64::new(0));
+    // This is by far the longest test, so it runs on two threads.
+    std::thread::scope(|scope| {
+        for first in [0, 1] {
+            let (acknowledged, installed) = (&acknowledged, &installed);
+            scope.spawn(move || {
+                for seed in (first..SEEDS).step_by(2) {
+                    let (acked, snapshots) = simulate(seed, 0.01, move || run_seed(seed));
+                    acknowledged.fetch_add(acked, Ordering::Relaxed);
+                    installed.fetch_add(snapshots, Ordering::Relaxed);
+                }
+            });
+        }
+    });
+    let (acknowledged, installed) = (acknowledged.into_inner(), installed.into_inner());
+    // The test proves nothing unless enough writes were acknowledged.
+    assert!(
+        acknowledged > 100 * SEEDS,
+        "only {acknowledged} writes were acknowledged"
+    );
+    assert!(
+        installed > SEEDS,
+        "only {installed} snapshots were installed"
+    );
+}
+
+/// Runs one seed and returns the number of acknowledged writes and of installed snapshots.
+async fn run_seed(seed: u64) -> (u64, u64) {
+    let cluster = Arc::new(NodeTestCluster::start_with(
+        3,
+        seed,
+        TOKEN_TTL,
+        SNAPSHOT_COUNT,
+    ));
+    let acked: Arc<Mutex<BTreeMap<String, u64>>> = Arc::default();
+    let until = Instant::now() + Duration::from_secs(20);
+    let writers: Vec<_> = (0..WRITERS)
+        .map(|writer| {
+            tokio::spawn(keep_writing(
+                Arc::clone(&cluster),
+                Arc::clone(&acked),
+                seed,
+                writer,
+                until,
+            ))
+        })
+        .collect();
+    let mut rng = SplitMix64Rng(seed);
+    for _ in 0..FAULTS {
+        inject_random_fault(&cluster, &mut rng).await;
+        sleep(rng.millis(100, 1_500)).await;
+    }
+    for writer in writers {
+        writer.await.unwrap();
+    }
+    cluster.converge().await;
+    let acked = acked.lock().unwrap().clone();
+    for id in cluster.ids() {
+        let node = cluster.node(id).await;
+        node.barrier(Instant::now() + TIMEOUT).await.unwrap();
+        for (key, value) in &acked {
+            let found = read(&node, key).map(|value| String::from_utf8(value.to_vec()).unwrap());
+            assert_eq!(found, Some(value.to_string()), "member {id} lost {key}");
+        }
+    }
+    (acked.len() as u64, cluster.observer.installed())
+}
+
+async fn keep_writing(
+    cluster: Arc<NodeTestCluster>,
+    acked: Arc<Mutex<BTreeMap<String, u64>>>,
+    seed: u64,
+    writer: u64,
+    until: Instant,
+) {
+    let mut rng = SplitMix64Rng(seed << 8 | writer);
+    let mut count = 0;
+    while Instant::now() < until {
+        count += 1;
+        let node = cluster.node(1 + rng.below(3)).await;
+        // Each key is written once, so a write with an unknown outcome cannot affect an acknowledged value.
+        let key = format!("{writer}/{count}");
+        if write(&node, &key, &count.to_string()).await.is_ok() {
+            acked.lock().unwrap().insert(key, count);
+        } else {
+            sleep(HEARTBEAT).await;
+        }
+        sleep(rng.millis(0, 50)).await;
+    }
+}
+
+async fn inject_random_fault(cluster: &NodeTestCluster, rng: &mut SplitMix64Rng) {
+    let id = 1 + rng.below(3);
+    match rng.below(4) {
+        0 => {
+            // Cut the power after a few more disk operations, which usually falls inside a commit.
+            let disk = &cluster.members[usize::try_from(id).unwrap() - 1].disk;
+            disk.set_fuse(Some(rng.below(20)));
+            sleep(rng.millis(50, 500)).await;
+            cluster.crash(id);
+            sleep(rng.millis(10, 3_000)).await;
+            cluster.restart(id);
+        }
+        1 => {
+            cluster.crash(id);
+            sleep(rng.millis(0, 3_000)).await;
+            cluster.restart(id);
+        }
+        2 => {
+            cluster.isolate(id);
+            sleep(rng.millis(100, 4_000)).await;
+            cluster.heal(id);
+        }
+        _ => {
+            cluster.pause(id);
+            sleep(rng.millis(100, 3_000)).await;
+            cluster.resume(id);
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! Accepts clients that send a URL instead of a host as the HTTP/2 `:authority`.
+//!
+//! etcd's Go clients of release 3.4, including `etcdctl`, send `http://127.0.0.1:2379` as `:authority` when they call a
+//! single member by its URL. h2 rejects this before the server sees the request, and has no setting to allow it. This
+//! module therefore inspects the first request of a connection before h2 reads it, and turns `http://` into a valid
+//! userinfo prefix: `http-@127.0.0.1:2379`. Both have Huffman codes of the same length, so the rest of the frame is
+//! unchanged. The HPACK entry is one byte smaller in h2's dynamic table than in the client's, so h2 never evicts it
+//! earlier than the client does.
+
+use std::ops::Range;
+use tokio::io::ReadBuf;
+
+/// The connection preface that every HTTP/2 client sends first.
+pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// Size of an HTTP/2 frame header: length (3 bytes), type, flags and stream id (4 bytes).
+const FRAME_HEADER_BYTES: usize = 9;
+
+/// Maximum size of a frame that is buffered for inspection. Every HTTP/2 server accepts frames up to this size.
+const FRAME_BYTES_MAX: usize = 16_384;
+
+/// Frame type of HEADERS, which opens a request.
+const HEADERS: u8 = 1;
+/// Flags of a HEADERS frame that put extra fields before the header block.
+const PADDED_OR_PRIORITY: u8 = 0x28;
+
+/// Index of `:authority` in the HPACK static table.
+const AUTHORITY: usize = 1;
+
+/// Huffman-coded schemes and their replacements (`http-@` and `https-@`), as (length in bits, scheme, replacement).
+#[expect(clippy::unusual_byte_groupings, reason = "a group is a letter")]
+const SCHEMES: [(u32, u64, u64); 2] = [
+    (
+        41,
+        0b100111_01001_01001_101011_1011100_011000_011000,
+        0b100111_01001_01001_101011_010110_1111111111010,
+    ),
+    (
+        46,
+        0b100111_01001_01001_101011_01000_1011100_011000_011000,
+        0b100111_01001_01001_101011_01000_010110_1111111111010,
+    ),
+];
+
+/// The HTTP version that a client uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::platform::net) enum HttpVersion {
+    Http1,
+    Http2,
+}
+
+/// Filter for the first bytes from a client to h2. It rewrites a URL scheme in `:authority` and passes all other bytes
+/// through unchanged and in order.
+pub(super) struct AuthorityRewriter {
+    /// The part of the preface that has not been received yet.
+    preface: &'static [u8],
+    /// Bytes that have been received but not passed on yet.
+    bytes: Vec<u8>,
+    /// Length of the prefix of `bytes` that has been inspected.
+    inspected: usize,
+    /// Remaining length of the current frame, which is passed through without further inspection.
+    to_skip: usize,
+    /// Whether the client has sent a scheme, in which case later requests are inspected too.
+    found_scheme: bool,
+    /// Whether inspection has ended.
+    done: bool,
+}
+
+impl AuthorityRewriter {
+    pub(super) fn new() -> AuthorityRewriter {
+        AuthorityRewriter {
+            preface: PREFACE,
+            bytes: Vec::new(),
+            inspected: 0,
+            to_skip: 0,
+            found_scheme: false,
+            done: false,
+        }
+    }
+
+    /// Returns the client's protocol once it is known. Any input that does not start with the HTTP/2 preface is treated
+    /// as HTTP/1.1.
+    pub(super) fn protocol(&self) -> Option<HttpVersion> {
+        match (self.preface, self.done) {
+            ([], _) => Some(HttpVersion::Http2),
+            (_, true) => Some(HttpVersion::Http1),
+            (_, false) => None,
+        }
+    }
+
+    /// Adds bytes read from the client. An empty slice means the end of the stream.
+    pub(super) fn feed(&mut self, bytes: &[u8]) {
+        self.done |= bytes.is_empty();
+        self.bytes.extend_from_slice(bytes);
+        while !self.done && self.inspect_next() {}
+    }
+
+    /// Moves inspected bytes into `buffer`. Returns whether any were available.
+    pub(super) fn drain_into(&mut self, buffer: &mut ReadBuf<'_>) -> bool {
+        let ready = if self.done {
+            self.bytes.len()
+        } else {
+            self.inspected
+        };
+        let count = ready.min(buffer.remaining());
+        buffer.put_slice(&self.bytes[..count]);
+        self.bytes.drain(..count);
+        self.inspected = self.inspected.saturating_sub(count);
+        ready > 0
+    }
+
+    /// Returns whether inspection has ended, so that the stream can be read directly once the buffered bytes are
+    /// drained.
+    pub(super) fn is_done(&self) -> bool {
+        self.done
+    }
+
+    /// Inspects the next preface byte or frame. Returns `false` if more input is needed or the preface does not match.
+    fn inspect_next(&mut self) -> bool {
+        let unseen = &mut self.bytes[self.inspected..];
+        let Some(next) = unseen.first() else {
+            return false;
+        };
+        if let [expected, rest @ ..] = self.preface {
+            self.done = next != expected;
+            if !self.done {
+                self.preface = rest;
+                self.inspected += 1;
+            }
+            return !self.done;
+        }
+        if self.to_skip > 0 {
+            let available = self.to_skip.min(unseen.len());
+            self.to_skip -= available;
+            self.inspected += available;
+            return true;
+        }
+        let Some((header, payload)) = unseen.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else {
+            return false;
+        };
+        let [high, middle, low, kind, flags, ..] = *header;
+        let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
+        if kind != HEADERS {
+            self.to_skip = FRAME_HEADER_BYTES + length;
+            return true;
+        }
+        if length <= FRAME_BYTES_MAX {
+            let Some(block) = payload.get_mut(..length) else {
+                return false;
+            };
+            self.found_scheme |= flags & PADDED_OR_PRIORITY == 0 && replace_scheme(block);
+        }
+        self.done = !self.found_scheme;
+        self.to_skip = FRAME_HEADER_BYTES + length;
+        true
+    }
+}
+
+/// Replaces the scheme in the `:authority` of a header block. Returns whether there was one.
+fn replace_scheme(block: &mut [u8]) -> bool {
+    let Some(value) = find_authority(block) else {
+        return false;
+    };
+    // A scheme followed by a host and port takes at least 8 bytes.
+    let Some(start) = block[value].first_chunk_mut::<8>() else {
+        return false;
+    };
+    let bits = u64::from_be_bytes(*start);
+    for (length, url, host) in SCHEMES {
+        let shift = u64::BITS - length;
+        if bits >> shift == url {
+            *start = (bits ^ (url ^ host) << shift).to_be_bytes();
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the byte range of the `:authority` value in a header block (RFC 7541, section 6), if it is present and
+/// Huffman-coded. The dynamic table is not needed for this, because each field encodes its own length.
+fn find_authority(block: &[u8]) -> Option<Range<usize>> {
+    let mut rest = block;
+    loop {
+        let name = match *rest.first()? {
+            // An indexed field, or a dynamic table size update.
+            0x80.. => read_integer(&mut rest, 0x7f).map(|_| None),
+            0x20..0x40 => read_integer(&mut rest, 0x1f).map(|_| None),
+            0x40..0x80 => read_integer(&mut rest, 0x3f).map(Some),
+            ..0x20 => read_integer(&mut rest, 0x0f).map(Some),
+        }?;
+        let Some(name) = name else { continue };
+        if name == 0 {
+            skip_string(&mut rest)?;
+        }
+        let is_coded = rest.first()? & 0x80 != 0;
+        let length = skip_string(&mut rest)?;
+        if name == AUTHORITY {
+            let end = block.len() - rest.len();
+            return is_coded.then_some(end - length..end);
+        }
+    }
+}
+
+/// Consumes an HPACK integer (RFC 7541, section 5.1) whose prefix has the bit mask `prefix_mask`. Returns `None` if it is
+/// truncated or too large for any frame.
+fn read_integer(rest: &mut &[u8], prefix_mask: u8) -> Option<usize> {
+    let mut next = || {
+        let (first, others) = rest.split_first()?;
+        *rest = others;
+        Some(*first)
+    };
+    let mut number = usize::from(next()? & prefix_mask);
+    if number < usize::from(prefix_mask) {
+        return Some(number);
+    }
+    for shift in [0, 7, 14] {
+        let byte = next()?;
+        number += usize::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+/// Consumes an HPACK string literal (RFC 7541, section 5.2) and returns its length.
+fn skip_string(rest: &mut &[u8]) -> Option<usize> {
+    let length = read_integer(rest, 0x7f)?;
+    *rest = rest.get(length..)?;
+    Some(length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// Huffman-encodes `text` (RFC 7541, appendix B). Supports only the characters that these tests use.
+    fn huffman_encode(text: &str) -> Vec<u8> {
+        let code = |character| match character {
+            '0' => "00000",
+            '1' => "00001",
+            '2' => "00010",
+            '3' => "011001",
+            '7' => "011101",
+            '9' => "011111",
+            '.' => "010111",
+            '-' => "010110",
+            '/' => "011000",
+            ':' => "1011100",
+            '@' => "1111111111010",
+            'h' => "100111",
+            'p' => "101011",
+            's' => "01000",
+            't' => "01001",
+            other => panic!("{other} is in no host here"),
+        };
+        let mut bits: String = text.chars().map(code).collect();
+        while !bits.len().is_multiple_of(8) {
+            bits.push('1');
+        }
+        let byte = |at| u8::from_str_radix(&bits[at..at + 8], 2).unwrap();
+        (0..bits.len()).step_by(8).map(byte).collect()
+    }
+
+    fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
+        let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+        let header = [length[1], length[2], length[3], kind, 4, 0, 0, 0, 1];
+        [&header, payload].concat()
+    }
+
+    /// Returns the bytes that a client sends for its preface, its settings and two requests with data to `host`.
+    fn client_bytes(host: &str) -> Vec<u8> {
+        let host = huffman_encode(host);
+        let length = 0x80 | u8::try_from(host.len()).unwrap();
+        // POST, http, a path, a field with a literal name, and then the authority.
+        let block = [
+            b"\x83\x86\x44\x02/a\x00\x01b\x01c\x41",
+            &[length][..],
+            &host,
+        ]
+        .concat();
+        let request = [frame(HEADERS, &block), frame(0, &[1; 300])].concat();
+        [PREFACE, &frame(4, &[]), &request, &request].concat()
+    }
+
+    /// Feeds `sent` to the rewriter in chunks of `part` bytes and returns the output.
+    fn rewrite_in_chunks(sent: &[u8], part: usize) -> Vec<u8> {
+        let (mut rewriter, mut output) = (AuthorityRewriter::new(), Vec::new());
+        for part in sent.chunks(part).chain([&[][..]]) {
+            rewriter.feed(part);
+            let mut bytes = [0; 16];
+            loop {
+                let mut buffer = ReadBuf::new(&mut bytes);
+                if !rewriter.drain_into(&mut buffer) {
+                    break;
+                }
+                output.extend_from_slice(buffer.filled());
+            }
+        }
+        output
+    }
+
+    #[test]
+    fn scheme_in_authority_is_rewritten_for_every_chunk_size() {
+        for (url, host) in [
+            ("http://127.0.0.1:2379", "http-@127.0.0.1:2379"),
+            ("https://127.0.0.1:2379", "https-@127.0.0.1:2379"),
+            ("http://h:1", "http-@h:1"),
+            ("127.0.0.1:2379", "127.0.0.1:2379"),
+            ("http:2379", "http:2379"),
+        ] {
+            let (sent, expected) = (client_bytes(url), client_bytes(host));
+            for part in 1..=sent.len() {
+                assert_eq!(
+                    rewrite_in_chunks(&sent, part),
+                    expected,
+                    "{url} in parts of {part}"
+                );
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(20_000))]
+
+        #[test]
+        fn corrupt_frames_pass_through_unchanged_except_for_schemes(
+            corruptions in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..8),
+            part in 1_usize..400,
+        ) {
+            for (host, changes_max) in [("127.0.0.1:2379", 0), ("http://127.0.0.1:2379", 2 * 4)] {
+                let mut sent = client_bytes(host);
+                for (at, byte) in &corruptions {
+                    let at = at.index(sent.len());
+                    sent[at] = *byte;
+                }
+                let passed = rewrite_in_chunks(&sent, part);
+                prop_assert_eq!(passed.len(), sent.len());
+                let changes = passed.iter().zip(&sent).filter(|(one, other)| one != other).count();
+                prop_assert!(changes <= changes_max, "{} changes", changes);
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! A small RNG for the simulated hardware. It has its own seed, so using it does not affect any other random sequence.
+
+/// SplitMix64 generator (Steele, Lea, Flood 2014). Each number costs one addition and three mixing steps.
+#[derive(Clone, Debug)]
+pub(super) struct SeededRng(u64);
+
+impl SeededRng {
+    pub(super) fn new(seed: u64) -> SeededRng {
+        SeededRng(seed)
+    }
+
+    pub(super) fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.0;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// Returns a random number below `limit`, which must not be 0. The modulo bias is far too small to affect a
+    /// simulation.
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
+        self.next() % limit
+    }
+
+    pub(super) fn coin_flip(&mut self) -> bool {
+        self.below(2) == 0
+    }
+}

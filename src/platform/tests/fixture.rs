@@ -1,0 +1,171 @@
+//! Test fixture: a simulated network with one server and one client.
+
+use super::probe::{Probe, ProbeClient};
+use crate::platform::{Channel, ChannelOptions, Keepalive, ServeOptions, bind, serve};
+use madsim::net::NetSim;
+use madsim::runtime::{Handle, NodeHandle};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Listen address of the test server.
+pub(super) const ADDRESS: &str = "10.0.0.1:2379";
+
+/// Keepalive settings for the tests that use pings.
+pub(super) const PINGS: Keepalive = Keepalive {
+    interval: Duration::from_millis(500),
+    timeout: Duration::from_millis(500),
+};
+
+/// Time within which keepalive must detect a broken connection: interval plus timeout plus some latency.
+pub(super) const DETECTION_TIME: Duration = Duration::from_millis(1_100);
+
+/// Runs `test` in a simulation whose network drops the fraction `loss` of all packets.
+pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, test: F) -> T
+where
+    T: Send + 'static,
+    F: FnOnce() -> Fut + Send + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+{
+    let mut config = madsim::Config::default();
+    config.net.packet_loss_rate = loss;
+    config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(10);
+    // The main node has no address, so run the test on a client node.
+    super::simulate(seed, config, Some(("client", "10.0.0.9")), test)
+}
+
+/// A simulated server that a test can kill, restart and partition, with the counters of its probe service.
+pub(super) struct TestServer {
+    pub(super) probe: Probe,
+    pub(super) node: NodeHandle,
+    stop: watch::Sender<bool>,
+    /// Number of times that the server's accept loop has returned.
+    stopped: watch::Receiver<u64>,
+}
+
+impl TestServer {
+    pub(super) async fn new(server_pings: Option<Keepalive>) -> TestServer {
+        let probe = Probe::default();
+        let (stop, stop_signal) = watch::channel(false);
+        let (stops, stopped) = watch::channel(0);
+        let options = ServeOptions {
+            keepalive: server_pings,
+            ..ServeOptions::default()
+        };
+        let served = probe.clone();
+        let server = Handle::current()
+            .create_node()
+            .name("server")
+            .ip("10.0.0.1".parse().unwrap())
+            .init(move || {
+                run_server(
+                    served.clone(),
+                    options.clone(),
+                    stop_signal.clone(),
+                    stops.clone(),
+                )
+            })
+            .build();
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        TestServer {
+            probe,
+            node: server,
+            stop,
+            stopped,
+        }
+    }
+
+    pub(super) fn kill(&self) {
+        Handle::current().kill(self.node.id());
+    }
+
+    pub(super) async fn restart(&self) {
+        Handle::current().restart(self.node.id());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+
+    /// Stops the server gracefully, waits for it, and starts it again. Returns how long the stop took.
+    pub(super) async fn stop_and_listen_again(&mut self) -> Duration {
+        let start = tokio::time::Instant::now();
+        self.stopped.mark_unchanged();
+        self.stop.send_replace(true);
+        self.stopped.changed().await.unwrap();
+        let took = start.elapsed();
+        self.stop.send_replace(false);
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        took
+    }
+
+    pub(super) fn break_link(&self, fault: SilentFault) {
+        let (net, id) = (NetSim::current(), self.node.id());
+        match fault {
+            SilentFault::Partition => net.clog_node(id),
+            SilentFault::RequestsLost => net.clog_node_in(id),
+            SilentFault::ResponsesLost => net.clog_node_out(id),
+            SilentFault::Pause => Handle::current().pause(id),
+        }
+    }
+
+    pub(super) fn heal(&self, fault: SilentFault) {
+        let (net, id) = (NetSim::current(), self.node.id());
+        match fault {
+            SilentFault::Partition => net.unclog_node(id),
+            SilentFault::RequestsLost => net.unclog_node_in(id),
+            SilentFault::ResponsesLost => net.unclog_node_out(id),
+            SilentFault::Pause => Handle::current().resume(id),
+        }
+    }
+}
+
+/// A fault that makes the server unreachable without closing any connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SilentFault {
+    Partition,
+    RequestsLost,
+    ResponsesLost,
+    Pause,
+}
+
+impl SilentFault {
+    pub(super) const ALL: [SilentFault; 4] = [
+        SilentFault::Partition,
+        SilentFault::RequestsLost,
+        SilentFault::ResponsesLost,
+        SilentFault::Pause,
+    ];
+}
+
+async fn run_server(
+    probe: Probe,
+    options: ServeOptions,
+    mut stop: watch::Receiver<bool>,
+    stops: watch::Sender<u64>,
+) {
+    let address: SocketAddr = ADDRESS.parse().unwrap();
+    loop {
+        let listener = bind(address).await.unwrap();
+        serve(listener, probe.router(), options.clone(), stop.clone()).await;
+        stops.send_modify(|count| *count += 1);
+        if stop.wait_for(|stop| !stop).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Creates a channel to the test server.
+pub(super) fn channel(keepalive: Option<Keepalive>) -> Channel {
+    let options = ChannelOptions {
+        keepalive,
+        ..ChannelOptions::default()
+    };
+    Channel::new(ADDRESS, options)
+}
+
+/// Creates a client with its own channel to the test server.
+pub(super) fn client(keepalive: Option<Keepalive>) -> ProbeClient<Channel> {
+    ProbeClient::new(channel(keepalive))
+}
+
+pub(super) async fn sleep_ms(millis: u64) {
+    tokio::time::sleep(Duration::from_millis(millis)).await;
+}

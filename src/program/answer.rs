@@ -1,9 +1,0 @@
-//! Output of subcommands.
-
-use super::error::ProgramError;
-use std::io::{self, Write as _};
-
-/// Prints the result of a subcommand as one line on standard output.
-pub(super) fn say(what: std::fmt::Arguments<'_>) -> Result<(), ProgramError> {
-    writeln!(io::stdout(), "{what}").map_err(ProgramError::Output)
-}

@@ -1,0 +1,140 @@
+//! Writes to the destination cluster. Each transaction also updates the mirror's position.
+
+use super::change::KeyChange;
+use super::error::MirrorError;
+use super::position::{MirrorPosition, position_unchanged};
+use super::remote::ClusterClient;
+use gatehouse::pb::etcdserverpb as pb;
+use pb::request_op::Request;
+
+/// The destination cluster of a mirror, with the position that was last read from or written to it.
+pub(super) struct MirrorDestination<'a> {
+    remote: &'a ClusterClient,
+    /// Key that stores the mirror's position.
+    key: &'a str,
+    prefix: &'a str,
+    /// Destination revision at which the position was last written, or 0 if there is no position.
+    position_revision: i64,
+    position: Option<MirrorPosition>,
+}
+
+impl<'a> MirrorDestination<'a> {
+    /// Reads the position that earlier attempts stored in the destination.
+    pub(super) async fn open(
+        remote: &'a ClusterClient,
+        key: &'a str,
+        prefix: &'a str,
+    ) -> Result<MirrorDestination<'a>, MirrorError> {
+        let found = remote.range(single_key_request(key)).await?;
+        let found = found.kvs.into_iter().next();
+        let position = match &found {
+            None => None,
+            Some(kv) => {
+                let invalid_position = || {
+                    let text = format!("the key {key} is not the position of this copy");
+                    MirrorError::Permanent(remote.with_endpoint(&text))
+                };
+                Some(MirrorPosition::from_json(&kv.value, prefix).ok_or_else(invalid_position)?)
+            }
+        };
+        Ok(MirrorDestination {
+            remote,
+            key,
+            prefix,
+            position_revision: found.map_or(0, |kv| kv.mod_revision),
+            position,
+        })
+    }
+
+    /// Returns the stored position, or `None` if there is none.
+    pub(super) fn position(&self) -> Option<MirrorPosition> {
+        self.position
+    }
+
+    /// Applies `changes` and stores `position` in one transaction. Fails if the position key has changed since this
+    /// attempt last saw it.
+    pub(super) async fn write(
+        &mut self,
+        changes: Vec<KeyChange>,
+        position: MirrorPosition,
+    ) -> Result<(), MirrorError> {
+        let update_position = Request::RequestPut(pb::PutRequest {
+            key: self.key.to_owned().into(),
+            value: position.to_json(self.prefix).into(),
+            ..Default::default()
+        });
+        let update_position = pb::RequestOp {
+            request: Some(update_position),
+        };
+        let changes = changes.into_iter().map(KeyChange::into_request_op);
+        let txn = pb::TxnRequest {
+            compare: vec![position_unchanged(self.key, self.position_revision)],
+            success: changes.chain([update_position]).collect(),
+            ..Default::default()
+        };
+        let response = self.remote.txn(txn).await?;
+        if !response.succeeded {
+            // A transaction of an abandoned attempt may have been applied late. The next attempt reads the position
+            // that it wrote.
+            let text = "the position has moved meanwhile; does another mirror copy the same keys?";
+            return Err(MirrorError::Transient(self.remote.with_endpoint(text)));
+        }
+        self.position_revision = response.header.unwrap_or_default().revision;
+        self.position = Some(position);
+        Ok(())
+    }
+
+    /// Whether `value` is the position that this attempt last wrote.
+    fn is_last_written(&self, value: &[u8]) -> bool {
+        let position = self.position;
+        position.is_some_and(|position| position.to_json(self.prefix).as_bytes() == value)
+    }
+
+    /// Deletes the position key, to clean up after a mirror that could not start.
+    pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
+        let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
+            key: self.key.to_owned().into(),
+            ..Default::default()
+        });
+        let delete = pb::RequestOp {
+            request: Some(delete),
+        };
+        let txn = pb::TxnRequest {
+            compare: vec![position_unchanged(self.key, self.position_revision)],
+            success: vec![delete],
+            ..Default::default()
+        };
+        self.remote.txn(txn).await.map(drop)
+    }
+
+    /// Returns an error if `source` is the same cluster as the destination, because a mirror onto itself would never
+    /// finish.
+    pub(super) async fn check_distinct_from(
+        &self,
+        source: &ClusterClient,
+    ) -> Result<(), MirrorError> {
+        let found = match source.range(single_key_request(self.key)).await {
+            Ok(found) => found.kvs.into_iter().next(),
+            // The key is writable in the destination, so a cluster that denies reading it is a different one.
+            Err(MirrorError::Permanent(_)) => None,
+            Err(error) => return Err(error),
+        };
+        match found {
+            Some(kv)
+                if kv.mod_revision == self.position_revision && self.is_last_written(&kv.value) =>
+            {
+                let text = "--from and --to lead to the same cluster";
+                Err(MirrorError::Permanent(text.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Builds a range request for a single key.
+pub(super) fn single_key_request(key: &str) -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: key.to_owned().into(),
+        ..Default::default()
+    }
+}

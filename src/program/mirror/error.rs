@@ -1,0 +1,99 @@
+//! Errors of a mirror attempt, classified by whether a retry can help.
+
+use tonic::Code;
+
+/// Error that ends a mirror attempt.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum MirrorError {
+    /// A temporary failure. The mirror retries.
+    Transient(String),
+    /// A failure that a retry cannot fix. The mirror stops.
+    Permanent(String),
+    /// The source has compacted revisions that the mirror still needs.
+    Compacted,
+}
+
+impl MirrorError {
+    /// Classifies a gRPC error. `with_endpoint` prefixes a message with the URL of the member that returned the error.
+    pub(super) fn from_status(
+        code: Code,
+        text: &str,
+        with_endpoint: impl Fn(&str) -> String,
+    ) -> MirrorError {
+        if text.contains("has been compacted") {
+            return MirrorError::Compacted;
+        }
+        if text.contains("too many operations in txn request") {
+            let hint = "it allows fewer operations in a transaction; give a lower --max-txn-ops";
+            return MirrorError::Permanent(with_endpoint(hint));
+        }
+        // Servers other than etcd, and etcd's peer ports, reject calls without a message.
+        let fallback_text = format!("no server for clients answers there ({code:?})");
+        let text = if text.is_empty() {
+            &fallback_text
+        } else {
+            text
+        };
+        let permanent = match code {
+            // A token becomes stale when users or roles change. The next login provides a new one.
+            Code::InvalidArgument => !text.contains("revision of auth store is old"),
+            Code::PermissionDenied | Code::Unimplemented => true,
+            _ => false,
+        };
+        match permanent {
+            true => MirrorError::Permanent(with_endpoint(text)),
+            false => MirrorError::Transient(with_endpoint(text)),
+        }
+    }
+}
+
+/// Replaces control characters in a server's message with spaces, so that it stays on one line and cannot control the
+/// terminal.
+pub(super) fn strip_control_chars(text: &str) -> String {
+    text.chars()
+        .map(|c| if c.is_control() { ' ' } else { c })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grpc_errors_are_classified_as_transient_permanent_or_compacted() {
+        let of = |code, text| MirrorError::from_status(code, text, str::to_owned);
+        let transient = |text: &str| MirrorError::Transient(text.to_owned());
+        let permanent = |text: &str| MirrorError::Permanent(text.to_owned());
+        for (code, text) in [
+            (Code::Unavailable, "connect to h:1: refused"),
+            (Code::Unauthenticated, "etcdserver: invalid auth token"),
+            (
+                Code::InvalidArgument,
+                "etcdserver: revision of auth store is old",
+            ),
+            (Code::NotFound, "etcdserver: requested lease not found"),
+        ] {
+            assert_eq!(of(code, text), transient(text));
+        }
+        let denied = "etcdserver: permission denied";
+        assert_eq!(of(Code::PermissionDenied, denied), permanent(denied));
+        let unknown = "etcdserver: authentication failed, invalid user ID or password";
+        assert_eq!(of(Code::InvalidArgument, unknown), permanent(unknown));
+        let gone = "etcdserver: mvcc: required revision has been compacted";
+        assert_eq!(of(Code::OutOfRange, gone), MirrorError::Compacted);
+        let many = of(
+            Code::InvalidArgument,
+            "etcdserver: too many operations in txn request",
+        );
+        assert!(matches!(many, MirrorError::Permanent(text) if text.contains("--max-txn-ops")));
+        let fallback_text = of(Code::Unimplemented, "");
+        assert!(
+            matches!(fallback_text, MirrorError::Permanent(text) if text.contains("no server for clients"))
+        );
+    }
+
+    #[test]
+    fn control_characters_in_server_messages_are_replaced() {
+        assert_eq!(strip_control_chars("a\u{1b}[2J\nb"), "a [2J b");
+    }
+}

@@ -1,0 +1,145 @@
+//! Binds and serves a member's listeners for peers, clients and monitoring.
+
+use super::parts::ServerError;
+use crate::api::ApiRouters;
+use crate::config::{ClientRules, Config, ExtraConfig, HttpAddress};
+use crate::node::{PeerService, PeerTimeouts};
+use crate::platform::{
+    Keepalive, Listener, ServeOptions, ServerTls, WatchedValue, bind, deadline, serve,
+};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// Bound listeners, each with a flag for whether it uses TLS if certificates are configured.
+pub(super) type ListenerList = Vec<(Listener, bool)>;
+
+/// The listeners for gRPC clients, HTTP clients and monitoring.
+pub(super) struct Listeners {
+    pub(super) clients: ListenerList,
+    pub(super) http: ListenerList,
+    pub(super) metrics: ListenerList,
+}
+
+impl Listeners {
+    pub(super) async fn open(
+        config: &Config,
+        extras: &ExtraConfig,
+    ) -> Result<Listeners, ServerError> {
+        let rules = &extras.http;
+        Ok(Listeners {
+            clients: listen_mixed(&config.listen_client, &extras.listen_client_plain).await?,
+            http: listen(&rules.listen_client).await?,
+            metrics: listen(&rules.listen_metrics).await?,
+        })
+    }
+
+    /// Spawns a task per listener that serves until `stop`. Client listeners start serving only once `verified` is true,
+    /// after the startup corruption check.
+    pub(super) fn serve(
+        self,
+        routers: &ApiRouters,
+        tls: &Option<ServerTls>,
+        ClientRules { calls_max, pings }: ClientRules,
+        verified: &WatchedValue<bool>,
+        stop: &watch::Receiver<bool>,
+    ) -> Vec<JoinHandle<()>> {
+        let options = |secure: bool, http1: Option<&axum::Router>| ServeOptions {
+            tls: tls.clone().filter(|_| secure),
+            calls_max,
+            keepalive: pings.map(|(interval, timeout)| Keepalive { interval, timeout }),
+            http1: http1.cloned(),
+            ..ServeOptions::default()
+        };
+        let shares_port_with_http = self.http.is_empty();
+        let mut tasks = spawn_all(self.clients, |(listener, secure)| {
+            let http = shares_port_with_http.then(|| routers.http(secure && tls.is_some()));
+            let router = match &http {
+                Some(http) => routers.grpc.clone().fallback_service(http.clone()),
+                None => routers.grpc.clone(),
+            };
+            let options = ServeOptions {
+                traffic: Arc::clone(&routers.traffic),
+                ..options(secure, http.as_ref())
+            };
+            serve_clients(listener, router, options, verified.clone(), stop.clone())
+        });
+        tasks.extend(spawn_all(self.http, |(listener, secure)| {
+            let router = routers.http(secure);
+            let options = options(secure, Some(&router));
+            serve_clients(listener, router, options, verified.clone(), stop.clone())
+        }));
+        // Metrics and health checks are served without waiting for the corruption check.
+        tasks.extend(spawn_all(self.metrics, |(listener, secure)| {
+            let router = routers.monitoring.clone();
+            let options = options(secure, Some(&router));
+            serve(listener, router, options, stop.clone())
+        }));
+        tasks
+    }
+}
+
+pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
+    listeners: Vec<L>,
+    serve: impl Fn(L) -> F,
+) -> Vec<JoinHandle<()>> {
+    listeners
+        .into_iter()
+        .map(|listener| tokio::spawn(serve(listener)))
+        .collect()
+}
+
+/// Binds the `secure` and `plain` addresses, marking each listener with whether it should use TLS.
+pub(super) async fn listen_mixed(
+    secure: &[SocketAddr],
+    plain: &[SocketAddr],
+) -> Result<ListenerList, ServerError> {
+    let with_tls = |secure| move |&address: &SocketAddr| HttpAddress { address, secure };
+    let addresses = secure.iter().map(with_tls(true));
+    let addresses: Vec<_> = addresses.chain(plain.iter().map(with_tls(false))).collect();
+    listen(&addresses).await
+}
+
+pub(super) async fn listen(addresses: &[HttpAddress]) -> Result<ListenerList, ServerError> {
+    let mut listeners = Vec::with_capacity(addresses.len());
+    for HttpAddress { address, secure } in addresses {
+        let listener = bind(*address).await.map_err(ServerError::Listen)?;
+        listeners.push((listener, *secure));
+    }
+    Ok(listeners)
+}
+
+/// Serves the peer protocol on `listener` until the task is aborted.
+pub(super) async fn serve_peers(listener: Listener, peers: PeerService, options: ServeOptions) {
+    let router = tonic::service::Routes::new(peers.into_server())
+        .into_axum_router()
+        .layer(axum::middleware::from_fn(deadline));
+    let (_never, stop) = watch::channel(false);
+    serve(listener, router, options, stop).await;
+}
+
+pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOptions {
+    ServeOptions {
+        tls,
+        ..PeerTimeouts::new(config).serve_options()
+    }
+}
+
+/// Serves clients until `stop`, starting once `verified` shows that the startup corruption check has passed.
+pub(super) async fn serve_clients(
+    listener: Listener,
+    router: axum::Router,
+    options: ServeOptions,
+    verified: WatchedValue<bool>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let is_verified = tokio::select! {
+        biased;
+        known = verified.wait_for(|verified| *verified) => known.is_some(),
+        _ = stop.wait_for(|stop| *stop) => false,
+    };
+    if is_verified {
+        serve(listener, router, options, stop).await;
+    }
+}

@@ -1,0 +1,64 @@
+//! Enabling and disabling auth.
+
+use super::super::effects::ApplyEffects;
+use super::super::name::{ROOT, RoleName, UserName};
+use super::super::outcome::{ApplyError, Write};
+use super::AuthStore;
+use crate::planted::{Bug, planted};
+
+impl AuthStore {
+    /// Whether auth is enabled.
+    pub(in crate::state) fn enabled(&self) -> bool {
+        self.enabled
+    }
+
+    /// Returns the current auth revision.
+    pub(in crate::state) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Enables auth, or does nothing if it is already enabled. The generation is incremented, but the auth revision is
+    /// not, as in etcd.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::RootUserNotExist`] or [`ApplyError::RootRoleNotExist`] if there is no user `root` with the
+    /// role `root`, which is needed to disable auth again.
+    pub(in crate::state) fn enable(
+        &mut self,
+        effects: &mut ApplyEffects,
+    ) -> Result<(), ApplyError> {
+        if self.enabled {
+            return Ok(());
+        }
+        let root = self
+            .users
+            .get(&UserName::from(ROOT))
+            .ok_or(ApplyError::RootUserNotExist)?;
+        if !root.roles.contains(&RoleName::from(ROOT)) {
+            return Err(ApplyError::RootRoleNotExist);
+        }
+        self.enabled = true;
+        self.bump_generation(effects);
+        Ok(())
+    }
+
+    /// Disables auth, deletes all simple tokens and invalidates all JWTs. Does nothing if auth is already disabled.
+    pub(in crate::state) fn disable(&mut self, effects: &mut ApplyEffects) {
+        if !self.enabled {
+            return;
+        }
+        self.enabled = false;
+        self.epoch_floor = self.bump_revision(effects);
+        if planted(Bug::DisableKeepsTokensA) {
+            let users: Vec<UserName> = self.users.keys().cloned().collect();
+            for user in users {
+                self.planted_keep_tokens(&user, self.epoch_floor, effects);
+            }
+            return;
+        }
+        let dropped = self.tokens.clear();
+        effects
+            .writes
+            .extend(dropped.into_iter().map(|key| Write::Token(key, None)));
+    }
+}

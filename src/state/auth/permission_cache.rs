@@ -1,0 +1,158 @@
+//! Cache of the keys that each user may read and write, derived from users and roles so that a check costs one lookup.
+//! It corresponds to etcd's unified cache (`server/auth/range_perm_cache.go`), but is updated incrementally: a change
+//! touches only the affected users.
+
+use super::super::command::{PermissionKind, RawRange};
+use super::super::key_range::UpperBound;
+use super::super::name::{ROOT, RoleName, UserName};
+use super::super::record::UserRecord;
+use super::range_set::RangeSet;
+use super::role::Role;
+use crate::planted::{Bug, planted};
+use imbl::{OrdMap, OrdSet};
+
+/// The effective permissions of all users. It has an entry for exactly the users that exist.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct PermissionCache {
+    by_user: OrdMap<UserName, UserPermissions>,
+    /// The users that hold each role. A role without holders has no entry.
+    holders: OrdMap<RoleName, OrdSet<UserName>>,
+}
+
+/// The union of the permissions of a user's roles.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::state) struct UserPermissions {
+    /// Whether the user holds the role `root`, which allows access to all keys.
+    pub(super) root: bool,
+    /// Keys that the user may read.
+    pub(super) read: RangeSet,
+    /// Keys that the user may write.
+    pub(super) write: RangeSet,
+}
+
+impl PermissionCache {
+    /// Returns the permissions of `user`, or `None` if the user does not exist.
+    pub(super) fn of(&self, user: &UserName) -> Option<&UserPermissions> {
+        self.by_user.get(user)
+    }
+
+    /// Whether `user` holds `role`.
+    pub(super) fn holds(&self, user: &UserName, role: &RoleName) -> bool {
+        self.holders
+            .get(role)
+            .is_some_and(|holders| holders.contains(user))
+    }
+
+    /// Returns the users that hold `role`, sorted by name.
+    pub(super) fn holders(&self, role: &RoleName) -> Vec<UserName> {
+        self.holders
+            .get(role)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect()
+    }
+
+    /// Rebuilds the cached permissions of one user. `before` is the old record (`None` for a new user), and `user` is
+    /// the new record (`None` for a deleted user).
+    pub(super) fn set_user(
+        &mut self,
+        name: &UserName,
+        before: Option<&UserRecord>,
+        user: Option<&UserRecord>,
+        roles: &OrdMap<RoleName, Role>,
+    ) {
+        for role in before.into_iter().flat_map(|before| &before.roles) {
+            self.remove_holder(name, role);
+        }
+        let Some(user) = user else {
+            self.by_user.remove(name);
+            return;
+        };
+        let mut permissions = UserPermissions::default();
+        for role in &user.roles {
+            self.holders
+                .entry(role.clone())
+                .or_default()
+                .insert(name.clone());
+            permissions.root |= role.as_str() == ROOT;
+            for (range, kind) in roles.get(role).into_iter().flat_map(Role::iter) {
+                permissions.grant(range, *kind);
+            }
+        }
+        self.by_user.insert(name.clone(), permissions);
+    }
+
+    /// Adds a new permission of `role` to every user who holds the role.
+    pub(super) fn grant(&mut self, role: &RoleName, range: &RawRange, kind: PermissionKind) {
+        for holder in self.holders.get(role).into_iter().flatten() {
+            let permissions = self.by_user.get_mut(holder).expect("only users hold roles");
+            permissions.grant(range, kind);
+        }
+    }
+
+    /// Planted bug: users that exist in `before` keep the permissions they had there, like a lazily filled cache that
+    /// is never invalidated.
+    pub(super) fn planted_keep_stale(&mut self, before: &PermissionCache) {
+        for (name, permissions) in &before.by_user {
+            if let Some(known) = self.by_user.get_mut(name) {
+                *known = permissions.clone();
+            }
+        }
+    }
+
+    /// Planted bug: removes all key permissions from every user, like a cache that is never filled. Admins stay admins.
+    pub(super) fn planted_clear(&mut self) {
+        let names: Vec<UserName> = self.by_user.keys().cloned().collect();
+        for name in names {
+            let root = self.by_user[&name].root;
+            let nothing = UserPermissions {
+                root,
+                ..UserPermissions::default()
+            };
+            self.by_user.insert(name, nothing);
+        }
+    }
+
+    /// Removes `name` from the holders of `role`, without changing the user's cached permissions.
+    pub(super) fn remove_holder(&mut self, name: &UserName, role: &RoleName) {
+        let holders = self
+            .holders
+            .get_mut(role)
+            .expect("a role that is held has holders");
+        holders.remove(name);
+        if holders.is_empty() {
+            self.holders.remove(role);
+        }
+    }
+}
+
+impl UserPermissions {
+    fn grant(&mut self, range: &RawRange, kind: PermissionKind) {
+        // An imported image may contain ranges that a grant would reject. As in etcd, they grant nothing.
+        let Some(mut interval) = range.granted_interval() else {
+            return;
+        };
+        if planted(Bug::RangeMergeEdgesA) && !range.is_single() {
+            interval = interval.planted_include_end();
+        }
+        if planted(Bug::RangeMergeEdgesD) && interval.end == UpperBound::Open {
+            return;
+        }
+        if planted(Bug::RangeMergeEdgesC)
+            && range.is_single()
+            && (self.read.planted_touches(&interval) || self.write.planted_touches(&interval))
+        {
+            return;
+        }
+        match kind {
+            PermissionKind::Read => self.read.insert(interval),
+            PermissionKind::Write => self.write.insert(interval),
+            PermissionKind::ReadWrite => {
+                self.read.insert(interval.clone());
+                self.write.insert(interval);
+            }
+            PermissionKind::Unknown(_) => {}
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Refresh, expiry and eviction of simple tokens. This module has no clock: log entries report that a token was used or
+//! has been idle for too long.
+
+use super::super::command::{TokenKey, TokenLimits};
+use super::super::effects::ApplyEffects;
+use super::super::name::UserName;
+use super::super::outcome::{ApplyError, Write};
+use super::AuthStore;
+use crate::planted::{Bug, planted};
+
+impl AuthStore {
+    /// Records that the tokens `keys` were refreshed at log index `index`. Tokens that no longer exist are ignored.
+    pub(in crate::state) fn token_refresh(
+        &mut self,
+        index: u64,
+        keys: &[TokenKey],
+        effects: &mut ApplyEffects,
+    ) {
+        for key in keys {
+            if let Some(record) = self.tokens.refresh(key, index) {
+                let record = record.clone();
+                effects.writes.push(Write::Token(*key, Some(record)));
+            }
+        }
+    }
+
+    /// Expires the tokens in `due`. A token is kept if its refresh count differs from the listed one, which means that
+    /// it was used after the expiry was proposed.
+    pub(in crate::state) fn token_expire(
+        &mut self,
+        due: &[(TokenKey, u64)],
+        effects: &mut ApplyEffects,
+    ) {
+        for (key, proposed_count) in due {
+            let unused = self
+                .tokens
+                .get(key)
+                .is_some_and(|token| token.refresh_count == *proposed_count);
+            if unused || planted(Bug::TokenLifetimeA) {
+                self.drop_token(key, effects);
+            }
+        }
+    }
+
+    /// Returns the tokens that were last refreshed at or before log index `index`, least recently refreshed first. Each
+    /// comes with its refresh count.
+    pub(in crate::state) fn tokens_refreshed_until(
+        &self,
+        index: u64,
+    ) -> impl Iterator<Item = (TokenKey, u64)> + use<'_> {
+        let oldest = self.tokens.by_refresh();
+        oldest
+            .take_while(move |(_, token)| token.refresh_index <= index)
+            .map(|(key, token)| (*key, token.refresh_count))
+    }
+
+    /// Enforces the token limits before a new token is issued to `user`. Only the user's own tokens are evicted, so
+    /// that no user can log out another.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::TooManyTokens`] if the total limit would be exceeded. No token is evicted in that case.
+    pub(super) fn enforce_token_limits(
+        &mut self,
+        user: &UserName,
+        limits: TokenLimits,
+        effects: &mut ApplyEffects,
+    ) -> Result<(), ApplyError> {
+        let (held, live) = (self.tokens.held_by(user), self.tokens.live_count());
+        let excess = match limits.per_user {
+            0 => 0,
+            // More than one token is evicted if the limit has been lowered.
+            limit => (held + 1).saturating_sub(limit).min(held),
+        };
+        if limits.total != 0 && live - excess >= limits.total {
+            return Err(ApplyError::TooManyTokens);
+        }
+        for _ in 0..excess {
+            let victim = if planted(Bug::TokenLifetimeC) {
+                self.tokens.planted_newest_of(user)
+            } else {
+                self.tokens.longest_unused_of(user)
+            };
+            self.drop_token(
+                &victim.expect("no more is superfluous than is held"),
+                effects,
+            );
+        }
+        Ok(())
+    }
+
+    /// Deletes a token if it exists.
+    fn drop_token(&mut self, key: &TokenKey, effects: &mut ApplyEffects) {
+        if self.tokens.remove(key).is_some() {
+            effects.writes.push(Write::Token(*key, None));
+        }
+    }
+}
+
+#[cfg(simulated)]
+#[cfg(test)]
+mod tests {
+    use crate::planted::{Bug, plant};
+    use crate::state::tests::memory_store::apply_as_cluster as apply;
+    use crate::state::*;
+
+    /// Returns a state with auth enabled and one user with three tokens, issued at log indices 1 to 3. The per-user
+    /// limit is three.
+    fn three_tokens(bug: Option<Bug>) -> State {
+        plant(bug);
+        let user = UserRecord {
+            password: PasswordHash("hash".into()),
+            ..UserRecord::default()
+        };
+        let mut state = State::restore(Image {
+            meta: Meta {
+                auth_enabled: true,
+                ..Meta::default()
+            },
+            users: [("alice".into(), user)].into(),
+            ..Image::default()
+        });
+        for _ in 0..3 {
+            login(&mut state);
+        }
+        state
+    }
+
+    fn login(state: &mut State) {
+        let login = Authenticate {
+            user: "alice".into(),
+            epoch: 0,
+            kind: TokenKind::Simple,
+            prefix_hash: [1; 32],
+            limits: TokenLimits {
+                per_user: 3,
+                total: 0,
+            },
+        };
+        let response = apply(state, Op::Authenticate(login));
+        assert!(matches!(response, Ok(Response::Authenticated(_))));
+    }
+
+    fn key(index: u64) -> TokenKey {
+        TokenKey {
+            index,
+            prefix_hash: [1; 32],
+        }
+    }
+
+    /// Refreshes token 1, applies a stale expiry of it, and logs in beyond the limit, with `bug` planted. Returns the
+    /// log indices of the remaining tokens.
+    fn surviving_tokens(bug: Option<Bug>) -> Vec<u64> {
+        let mut state = three_tokens(bug);
+        apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();
+        apply(&mut state, Op::TokenExpire(vec![(key(1), 0)])).unwrap();
+        login(&mut state);
+        plant(None);
+        state.image().tokens.keys().map(|key| key.index).collect()
+    }
+
+    #[test]
+    fn refresh_overrides_stale_expiry_and_login_evicts_least_recently_used() {
+        assert_eq!(surviving_tokens(None), [1, 3, 6]);
+    }
+
+    #[test]
+    fn planted_bug_lets_a_stale_expiry_delete_a_refreshed_token() {
+        assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeA)), [2, 3, 6]);
+    }
+
+    #[test]
+    fn planted_bug_makes_login_evict_the_most_recently_used_token() {
+        // The refreshed token is the most recently used one.
+        assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeC)), [2, 3, 6]);
+    }
+}

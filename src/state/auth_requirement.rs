@@ -1,0 +1,187 @@
+//! The table of what each RPC requires of its caller while auth is enabled. The server enforces the table, and
+//! `tests/it/access_table.rs` derives its cases from it. Permissions on individual keys depend on the request and are checked
+//! in `auth/authorize.rs`.
+
+use super::State;
+use super::command::Caller;
+use super::outcome::ApplyError;
+use crate::planted::{Bug, planted};
+
+/// The authorisation that an RPC requires of its caller while auth is enabled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuthRequirement {
+    /// No credential is required, because clients need the call to obtain one.
+    Open,
+    /// Any valid credential is required.
+    Known,
+    /// The caller needs permission for every key that the call touches.
+    Keys,
+    /// The caller must have the role `root`, be the requested user, or hold the requested role.
+    Own,
+    /// The caller must have the role `root`.
+    Admin,
+}
+
+/// A class of callers that an [`AuthRequirement`] either admits or rejects as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallerClass {
+    /// A caller without a token.
+    Anonymous,
+    /// A caller with an invalid token.
+    BadToken,
+    /// A user without any role.
+    Powerless,
+    /// A user who may read and write the keys in question, or who requests its own user or role.
+    Entitled,
+    /// A user with the role `root`.
+    Admin,
+}
+
+impl CallerClass {
+    /// All classes of callers.
+    pub const ALL: [CallerClass; 5] = [
+        CallerClass::Anonymous,
+        CallerClass::BadToken,
+        CallerClass::Powerless,
+        CallerClass::Entitled,
+        CallerClass::Admin,
+    ];
+}
+
+use AuthRequirement::{Admin, Keys, Known, Open, Own};
+
+/// Every etcd RPC that the server implements, by protocol name, with its auth requirement.
+pub const CALLS: [(&str, AuthRequirement); 49] = [
+    ("Range", Keys),
+    ("RangeStream", Keys),
+    ("Put", Keys),
+    ("DeleteRange", Keys),
+    ("Txn", Keys),
+    ("Compact", Admin),
+    ("Watch", Keys),
+    ("LeaseGrant", Known),
+    // These need permission for the keys attached to the lease. A lease without keys needs only a valid credential.
+    ("LeaseRevoke", Keys),
+    ("LeaseKeepAlive", Keys),
+    ("LeaseTimeToLive", Keys),
+    ("LeaseLeases", Keys),
+    // These need permission for the keys under the name of the lock or election.
+    ("Lock", Keys),
+    ("Unlock", Keys),
+    ("Campaign", Keys),
+    ("Proclaim", Keys),
+    ("Leader", Keys),
+    ("Observe", Keys),
+    ("Resign", Keys),
+    ("AuthStatus", Open),
+    ("Authenticate", Open),
+    ("AuthEnable", Admin),
+    ("AuthDisable", Admin),
+    ("UserAdd", Admin),
+    ("UserGet", Own),
+    ("UserList", Admin),
+    ("UserDelete", Admin),
+    ("UserChangePassword", Admin),
+    ("UserGrantRole", Admin),
+    ("UserRevokeRole", Admin),
+    ("RoleAdd", Admin),
+    ("RoleGet", Own),
+    ("RoleList", Admin),
+    ("RoleDelete", Admin),
+    ("RoleGrantPermission", Admin),
+    ("RoleRevokePermission", Admin),
+    ("MemberList", Known),
+    ("MemberAdd", Admin),
+    ("MemberRemove", Admin),
+    ("MemberUpdate", Admin),
+    ("MemberPromote", Admin),
+    ("Status", Known),
+    // This applies to listing alarms. Changing one requires the role `root`.
+    ("Alarm", Known),
+    ("Hash", Admin),
+    ("HashKV", Admin),
+    ("Snapshot", Admin),
+    ("Defragment", Admin),
+    ("MoveLeader", Admin),
+    ("Downgrade", Admin),
+];
+
+impl AuthRequirement {
+    /// Returns the requirement of the RPC named `call`. It is used in constants, so an RPC that is missing from the
+    /// table fails to compile.
+    ///
+    /// # Panics
+    /// Panics if the table has no RPC with that name.
+    pub const fn of(call: &str) -> AuthRequirement {
+        let mut at = 0;
+        while at < CALLS.len() {
+            let (name, gate) = CALLS[at];
+            if const_str_eq(name, call) {
+                return gate;
+            }
+            at += 1;
+        }
+        panic!("no row of the table has this call")
+    }
+
+    /// Returns the result of the auth check for a class of callers. The server makes this check before any validation
+    /// of the request itself.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such
+    /// a caller is rejected.
+    pub fn answer(self, caller: CallerClass) -> Result<(), ApplyError> {
+        match (self, caller) {
+            (AuthRequirement::Open, _) | (_, CallerClass::Admin) => Ok(()),
+            (_, CallerClass::Anonymous) => Err(ApplyError::UserEmpty),
+            (_, CallerClass::BadToken) => Err(ApplyError::InvalidAuthToken),
+            (AuthRequirement::Known, CallerClass::Powerless | CallerClass::Entitled)
+            | (AuthRequirement::Keys | AuthRequirement::Own, CallerClass::Entitled) => Ok(()),
+            (
+                AuthRequirement::Keys | AuthRequirement::Own | AuthRequirement::Admin,
+                CallerClass::Powerless,
+            )
+            | (AuthRequirement::Admin, CallerClass::Entitled) => Err(ApplyError::PermissionDenied),
+        }
+    }
+}
+
+/// Compares two strings, since `==` is not available in a `const fn`.
+const fn const_str_eq(one: &str, other: &str) -> bool {
+    let (one, other) = (one.as_bytes(), other.as_bytes());
+    if one.len() != other.len() {
+        return false;
+    }
+    let mut at = 0;
+    while at < one.len() {
+        if one[at] != other[at] {
+            return false;
+        }
+        at += 1;
+    }
+    true
+}
+
+impl State {
+    /// Checks the part of an auth requirement that does not depend on the request. For requirements on keys or names,
+    /// it checks only that the credential is valid.
+    ///
+    /// # Errors
+    /// Returns the errors of [`State::check_identity`] or [`State::check_admin`].
+    pub fn check_requirement(
+        &self,
+        requirement: AuthRequirement,
+        caller: &Caller,
+    ) -> Result<(), ApplyError> {
+        match requirement {
+            AuthRequirement::Open => Ok(()),
+            AuthRequirement::Known if planted(Bug::MaintenanceUnguardedC) => {
+                self.check_admin(caller)
+            }
+            AuthRequirement::Known | AuthRequirement::Keys | AuthRequirement::Own => {
+                self.check_identity(caller)
+            }
+            AuthRequirement::Admin => self.check_admin(caller),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! An in-memory store for tests. It applies the writes of entries as the real store does, and serves values from them.
+//! After a log, it holds what a member would find on its disk.
+
+use crate::state::{AppliedEntry, Image, KvRevision, Meta, ValueError, Values, Write};
+#[cfg(simulated)]
+use crate::state::{ApplyError, Caller, Command, Identity, Op, Response, State};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::state) struct MemoryStore {
+    image: Image,
+    values: BTreeMap<KvRevision, Bytes>,
+}
+
+impl MemoryStore {
+    /// Creates a store that contains `image` and no values.
+    pub(in crate::state) fn from_image(image: Image) -> MemoryStore {
+        MemoryStore {
+            image,
+            ..MemoryStore::default()
+        }
+    }
+
+    /// Stores the writes of an applied entry and the metadata after it.
+    pub(in crate::state) fn commit(&mut self, applied: &AppliedEntry, meta: Meta) {
+        assert_eq!(meta.applied_index, applied.index);
+        for write in applied.writes.clone() {
+            match write {
+                Write::Kv(at, mut record) => {
+                    let value = std::mem::take(&mut record.value);
+                    assert!(
+                        self.image.history.insert(at, record).is_none(),
+                        "{at:?} written twice"
+                    );
+                    self.values.insert(at, value);
+                }
+                Write::User(name, user) => insert_or_remove(&mut self.image.users, name, user),
+                Write::Role(name, role) => insert_or_remove(&mut self.image.roles, name, role),
+                Write::KvGone(at) => {
+                    self.image.history.remove(&at);
+                }
+                Write::Lease(id, lease) => insert_or_remove(&mut self.image.leases, id, lease),
+                Write::Member(id, member) => {
+                    self.image.members.insert(id, member);
+                }
+                Write::V2(row) => self.image.v2.put(row),
+                Write::Token(key, token) => insert_or_remove(&mut self.image.tokens, key, token),
+            }
+        }
+        self.image.meta = meta;
+    }
+
+    /// Returns the stored state.
+    pub(in crate::state) fn image(&self) -> Image {
+        self.image.clone()
+    }
+}
+
+impl Values for MemoryStore {
+    fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
+        let value = self.values.get(&at).cloned();
+        value.ok_or_else(|| ValueError {
+            at,
+            cause: "no such version".to_owned(),
+        })
+    }
+}
+
+/// Applies `op` with the cluster itself as the caller, which passes every permission check.
+#[cfg(simulated)]
+pub(in crate::state) fn apply_as_cluster(
+    state: &mut State,
+    op: Op,
+) -> Result<Response, ApplyError> {
+    let index = state.meta().applied_index + 1;
+    let caller = Caller {
+        identity: Identity::Internal,
+        auth_revision: 0,
+    };
+    let command = Command {
+        request_id: index,
+        caller,
+        op,
+    };
+    let applied = state.apply(index, 1, Some(command), &MemoryStore::default());
+    applied.unwrap().result
+}
+
+fn insert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    };
+}

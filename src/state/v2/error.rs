@@ -1,0 +1,117 @@
+//! Errors of the v2 state machine. `api/http/v2` maps each to its error code, text and HTTP status. The `Display` texts
+//! are hashed into the digest, so they must not change.
+
+use crate::state::name::{RoleName, UserName};
+
+/// Reason why a v2 request was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum V2Rejection {
+    /// The caller lacks a required permission.
+    #[error("Insufficient credentials")]
+    Denied,
+    /// The user's password or the auth flag has changed since the credentials were checked. The request was not
+    /// executed, and must be retried with a new check.
+    #[error("the credentials have to be looked at again")]
+    Again,
+    /// The operation on a key or directory failed.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    /// The operation on users or roles failed.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
+}
+
+/// Error of an operation on a v2 key or directory.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{fault:?}: {cause}")]
+pub struct KeyError {
+    /// Kind of error.
+    pub fault: KeyErrorKind,
+    /// The path concerned, or details of the failure.
+    pub cause: String,
+    /// The v2 index at the time of the error.
+    pub index: u64,
+}
+
+/// The kind of error in an operation on a v2 key or directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyErrorKind {
+    /// The node does not exist.
+    NotFound,
+    /// The node's value or index does not match the condition.
+    CompareFailed,
+    /// The node is a directory, but a key is required.
+    NotAFile,
+    /// The node is a key, but a directory is required.
+    NotADirectory,
+    /// The node already exists.
+    Exists,
+    /// The root directory cannot be changed.
+    RootIsReadOnly,
+    /// The directory is not empty.
+    NotEmpty,
+    /// The requested index has been evicted from the event history.
+    Cleared,
+}
+
+/// Error of an operation on v2 users or roles, with etcd's message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    /// Auth cannot be enabled without a user `root`, which is needed to disable it again.
+    #[error("No root user available, please create one")]
+    NoRootUser,
+    /// Auth is already enabled.
+    #[error("already enabled")]
+    AlreadyEnabled,
+    /// Auth is already disabled.
+    #[error("already disabled")]
+    AlreadyDisabled,
+    /// The user to create already exists.
+    #[error("User {0} already exists.")]
+    UserExists(UserName),
+    /// The user to create has no password.
+    #[error("Cannot create user {0} with an empty password")]
+    NoPassword(UserName),
+    /// The user to read or change does not exist.
+    #[error("User {0} does not exist.")]
+    NoUser(UserName),
+    /// The user to delete does not exist.
+    #[error("User {0} does not exist")]
+    NoUserToDelete(UserName),
+    /// The user `root` cannot be deleted while auth is enabled.
+    #[error("Cannot delete root user while auth is enabled.")]
+    RootIsNeeded,
+    /// The request would not change the user.
+    #[error("User not updated. Use grant/revoke/password to update the user.")]
+    UserUnchanged,
+    /// The user already holds the role to grant.
+    #[error("Granting duplicate role {0} for user {1}")]
+    RoleIsGranted(RoleName, UserName),
+    /// The user does not hold the role to revoke.
+    #[error("Revoking ungranted role {0} for user {1}")]
+    RoleNotGranted(RoleName, UserName),
+    /// The built-in role `root` cannot be changed or deleted.
+    #[error("Cannot modify role {0}: is root role.")]
+    RootRole(RoleName),
+    /// The role to create already exists.
+    #[error("Role {0} already exists.")]
+    RoleExists(RoleName),
+    /// The role to read or change does not exist.
+    #[error("Role {0} does not exist.")]
+    NoRole(RoleName),
+    /// The role to delete does not exist.
+    #[error("Role {0} doesn't exist.")]
+    NoRoleToDelete(RoleName),
+    /// The request would not change the role.
+    #[error("Role not updated. Use grant/revoke to update the role.")]
+    RoleUnchanged,
+    /// The role already has the read pattern to grant.
+    #[error("Granting duplicate read permission {0}")]
+    ReadIsGranted(String),
+    /// The role already has the write pattern to grant.
+    #[error("Granting duplicate write permission {0}")]
+    WriteIsGranted(String),
+    /// A pattern is the empty string.
+    #[error("A pattern must not be empty.")]
+    EmptyPattern,
+}

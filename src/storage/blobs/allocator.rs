@@ -1,0 +1,187 @@
+//! Space allocation in the blob file. A block is free if no blob overlaps it. Blobs are not block-aligned: those
+//! written together are stored back to back.
+
+use super::BlobRef;
+use std::ops::Range;
+
+/// Size in bytes of an allocation block.
+const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
+
+/// Allocator for the blob file, with a reference count per block.
+#[derive(Debug, Default)]
+pub(super) struct BlobAllocator {
+    /// Number of blob references that overlap each block, fully or partly.
+    ref_counts: Vec<u32>,
+    /// Number of blocks without any reference.
+    free: usize,
+    /// The free byte range from which the next blobs are allocated.
+    run: Range<u64>,
+    /// Number of free blocks that the last scan of the file skipped because their gaps were too small.
+    skipped: usize,
+    /// Whether the set of live blobs is still unknown, as it is while the store is being opened.
+    is_unknown: bool,
+}
+
+impl BlobAllocator {
+    /// Creates an allocator for a file of `len` bytes with unknown contents. New blobs are appended.
+    pub(super) fn append_only(len: u64) -> BlobAllocator {
+        BlobAllocator {
+            ref_counts: vec![1; blocks(0..len).len()],
+            run: len..u64::MAX,
+            is_unknown: true,
+            ..BlobAllocator::default()
+        }
+    }
+
+    /// Allocates `len` bytes as soon after the previous allocation as possible, and returns their offset.
+    pub(super) fn allocate(&mut self, len: u64) -> u64 {
+        if self.run.end - self.run.start < len {
+            self.run = self.next_run(len);
+        }
+        let offset = self.run.start;
+        self.run.start += len;
+        self.add(offset..offset + len);
+        offset
+    }
+
+    /// Switches from appending to filling gaps once a quarter of the file is free, provided that the free space has
+    /// grown since the last scan.
+    pub(super) fn maybe_reuse_gaps(&mut self) {
+        let is_at_end = self.run.end == u64::MAX;
+        let is_worth_it = self.free > self.skipped + self.skipped / 8;
+        if is_at_end && is_worth_it && self.free >= self.ref_counts.len() / 4 {
+            self.run = 0..0;
+        }
+    }
+
+    /// Records that a row refers to `blob`, which may be part of a larger blob.
+    pub(super) fn add_reference(&mut self, blob: BlobRef) {
+        self.add(blob.offset..blob.end());
+    }
+
+    /// Records that a row no longer refers to `blob`.
+    pub(super) fn release(&mut self, blob: BlobRef) {
+        if self.is_unknown {
+            return;
+        }
+        for block in blocks(blob.offset..blob.end()) {
+            let uses = &mut self.ref_counts[block];
+            *uses = uses.checked_sub(1).expect("it has been taken before");
+            self.free += usize::from(*uses == 0);
+        }
+    }
+
+    /// Returns the total size in bytes of the free blocks.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.free as u64 * BLOCK
+    }
+
+    /// Restarts allocation at the first gap, and returns the size that the file would have without gaps.
+    pub(super) fn begin_packing(&mut self) -> u64 {
+        self.run = 0..0;
+        (self.ref_counts.len() - self.free) as u64 * BLOCK
+    }
+
+    /// Drops the free blocks at the end, and returns the length to which the file can be truncated.
+    pub(super) fn trim(&mut self) -> u64 {
+        let used = self.ref_counts.iter().rposition(|uses| *uses > 0);
+        let used = used.map_or(0, |last| last + 1);
+        self.free -= self.ref_counts.len() - used;
+        self.ref_counts.truncate(used);
+        self.run = 0..0;
+        used as u64 * BLOCK
+    }
+
+    fn add(&mut self, bytes: Range<u64>) {
+        let blocks = blocks(bytes);
+        if self.ref_counts.len() < blocks.end {
+            self.free += blocks.end - self.ref_counts.len();
+            self.ref_counts.resize(blocks.end, 0);
+        }
+        for uses in &mut self.ref_counts[blocks] {
+            self.free -= usize::from(*uses == 0);
+            *uses += 1;
+        }
+    }
+
+    /// Finds the next gap that holds `len` bytes, or else the unbounded range after the last allocated block.
+    fn next_run(&mut self, len: u64) -> Range<u64> {
+        let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
+        let from = usize::try_from(self.run.end / BLOCK).unwrap_or(usize::MAX);
+        let from = from.min(self.ref_counts.len());
+        let mut start = from;
+        for block in from..self.ref_counts.len() {
+            if self.ref_counts[block] > 0 {
+                if block - start >= wanted {
+                    return start as u64 * BLOCK..block as u64 * BLOCK;
+                }
+                start = block + 1;
+            }
+        }
+        self.skipped = self.free - (self.ref_counts.len() - start);
+        start as u64 * BLOCK..u64::MAX
+    }
+}
+
+fn blocks(bytes: Range<u64>) -> Range<usize> {
+    let block = |byte: u64| usize::try_from(byte).expect("a file fits into the address space");
+    block(bytes.start / BLOCK)..block(bytes.end.div_ceil(BLOCK))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    fn blob(offset: u64, len: u64) -> BlobRef {
+        let bytes = vec![0; usize::try_from(len).unwrap()];
+        BlobRef::new(offset, &bytes).unwrap()
+    }
+
+    #[test]
+    fn blobs_never_overlap_and_gaps_are_reused() {
+        let mut space = BlobAllocator::default();
+        let mut blobs = BTreeMap::<u64, u64>::new();
+        let mut rng_state = 7_u64;
+        let mut below = |limit: u64| {
+            rng_state = xxhash_rust::xxh3::xxh3_64(&rng_state.to_be_bytes());
+            rng_state % limit
+        };
+        let mut total = 0;
+        for round in 0..4_000 {
+            let len = 1 + below(BLOCK * 5);
+            let offset = space.allocate(len);
+            let before = blobs.range(..offset + len).next_back();
+            if let Some((&start, &taken)) = before {
+                assert!(start + taken <= offset, "round {round}");
+            }
+            blobs.insert(offset, len);
+            total += len;
+            // Keep a few hundred blobs alive at a time.
+            while blobs.len() > 300 {
+                let nth = usize::try_from(below(blobs.len() as u64)).unwrap();
+                let (&offset, &len) = blobs.iter().nth(nth).unwrap();
+                blobs.remove(&offset);
+                space.release(blob(offset, len));
+            }
+            space.maybe_reuse_gaps();
+        }
+        let end = space.ref_counts.len() as u64 * BLOCK;
+        let live: u64 = blobs.values().sum();
+        assert!(end < live * 3, "{end} bytes for {live} of {total}");
+        for (offset, len) in std::mem::take(&mut blobs) {
+            space.release(blob(offset, len));
+        }
+        assert_eq!(space.free, space.ref_counts.len());
+        assert_eq!(space.trim(), 0);
+        assert_eq!(space.allocate(5), 0);
+    }
+
+    #[test]
+    fn file_with_unknown_contents_is_only_appended_to() {
+        let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
+        assert_eq!(space.allocate(10), BLOCK * 3 + 1);
+        space.maybe_reuse_gaps();
+        assert_eq!(space.allocate(10), BLOCK * 3 + 11);
+    }
+}

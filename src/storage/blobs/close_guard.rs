@@ -1,0 +1,21 @@
+//! Syncs the blob file before the store is closed. On close, redb makes deferred transactions durable, so the blobs
+//! that they refer to must be durable first.
+
+use super::BlobFile;
+use crate::storage::panic_guard::StoreHealth;
+
+/// Guard that syncs the blob file when it is dropped. Drop it after the last transaction and before the database.
+pub(in crate::storage) struct BlobCloseGuard {
+    pub(in crate::storage) blobs: BlobFile,
+    pub(in crate::storage) health: StoreHealth,
+}
+
+impl Drop for BlobCloseGuard {
+    fn drop(&mut self) {
+        // A later sync does not recover the data that a failed sync has lost.
+        if self.blobs.sync().is_err() || self.blobs.state().has_failed_sync {
+            // Leave the store as a crash would, so that the next start replays the write-ahead log (journal).
+            self.health.poison();
+        }
+    }
+}

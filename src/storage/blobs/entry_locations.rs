@@ -1,0 +1,80 @@
+//! Tracks log entries whose data is both in the blob file and in memory. The values that apply writes are slices of
+//! their entry, so a value's memory address gives its offset in the file.
+
+use super::BlobRef;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Maximum total size in bytes of the tracked entries. These are stored but not yet applied, so raft keeps them in
+/// memory too.
+const TRACKED_BYTES_MAX: usize = 16 << 20;
+
+/// Maps the memory addresses of unapplied log entries to their offsets in the blob file.
+#[derive(Debug, Default)]
+pub(super) struct EntryLocations {
+    /// The entries by memory address. Holding their `Bytes` prevents reuse of the memory, so they never overlap.
+    entries: BTreeMap<usize, EntryLocation>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct EntryLocation {
+    bytes: Bytes,
+    /// Offset of the entry's data in the blob file.
+    offset: u64,
+    /// Log index of the entry.
+    index: u64,
+}
+
+impl EntryLocations {
+    /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
+    pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
+        let source = EntryLocation {
+            bytes: bytes.clone(),
+            offset: blob.offset,
+            index,
+        };
+        self.bytes += bytes.len();
+        if let Some(before) = self.entries.insert(bytes.as_ptr() as usize, source) {
+            self.bytes -= before.bytes.len();
+        }
+    }
+
+    /// Returns the file offset of `slice` if it is part of a tracked entry.
+    pub(super) fn find(&self, slice: &Bytes) -> Option<u64> {
+        let address = slice.as_ptr() as usize;
+        let (start, source) = self.entries.range(..=address).next_back()?;
+        let within = address - start;
+        let fits = within + slice.len() <= source.bytes.len();
+        fits.then_some(source.offset + within as u64)
+    }
+
+    /// Stops tracking the entries up to index `applied`, whose writes have been stored. Drops all entries if they
+    /// exceed the size limit.
+    pub(super) fn release_applied(&mut self, applied: u64) {
+        let too_many = self.bytes > TRACKED_BYTES_MAX;
+        self.entries
+            .retain(|_, source| source.index > applied && !too_many);
+        self.bytes = self.entries.values().map(|source| source.bytes.len()).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_slices_of_unapplied_entries_are_located() {
+        let mut sources = EntryLocations::default();
+        let entry = Bytes::from(vec![1; 100]);
+        let blob = BlobRef::new(1_000, &entry).unwrap();
+        sources.add(3, &entry, blob);
+        assert_eq!(sources.find(&entry.slice(20..60)), Some(1_020));
+        assert_eq!(sources.find(&entry), Some(1_000));
+        assert_eq!(sources.find(&Bytes::from(vec![1; 40])), None);
+        sources.release_applied(2);
+        assert!(sources.find(&entry).is_some());
+        sources.release_applied(3);
+        assert_eq!((sources.find(&entry), sources.bytes), (None, 0));
+    }
+}

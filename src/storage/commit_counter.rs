@@ -1,0 +1,228 @@
+//! The commit counter: the number of durable transactions, recorded outside the store. It lets a member detect that its
+//! store has rolled back, either because the latest commit is corrupt and redb fell back to the previous one, or
+//! because an operator restored an older copy of the file.
+//!
+//! A transaction's number is written to the register next to the store only once the transaction is durable. The
+//! counter therefore never runs ahead of the store. It lags by at most the commits made during its last two syncs.
+
+use super::{LoadedStore, StorageError};
+use crate::platform::REPLACE;
+use crate::platform::{REGISTER_BYTES, Register, Slot};
+use std::io;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Magic bytes at the start of a counter slot.
+const MAGIC: [u8; 8] = *b"GHCOMMIT";
+
+/// Format version of a counter slot.
+const FORMAT: u32 = 1;
+
+/// Offset of the checksum in a slot, after the magic, format, store id and commit number.
+const CHECKSUM_OFFSET: usize = 28;
+
+/// Records the number of the latest durable commit outside the store, to detect a rollback.
+#[derive(Debug)]
+pub(crate) struct CommitCounter {
+    register: Register,
+    store_id: u64,
+}
+
+/// The decoded contents of one counter slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Valid {
+    store_id: u64,
+    number: u64,
+}
+
+/// The result of reading the commit counter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CounterState {
+    /// The counter file does not exist.
+    Missing,
+    Note(Valid),
+    /// No slot is intact.
+    Damaged,
+    /// A slot has this format version, which is newer than the supported one.
+    NewerFormat(u32),
+}
+
+impl CommitCounter {
+    /// Checks the store against the counter, then updates the counter. Call this after the writes made while opening
+    /// the store are durable, and before a new store gets its final name.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
+    /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
+    /// and [`StorageError::Failed`] on a disk error.
+    pub(crate) fn open(
+        register: Register,
+        loaded: &LoadedStore,
+    ) -> Result<CommitCounter, StorageError> {
+        let state = decode_slots(register.read().map_err(redb::Error::Io)?);
+        check(state, loaded)?;
+        let commits = CommitCounter {
+            register,
+            store_id: loaded.store_id,
+        };
+        let content = commits.encode(loaded.commit);
+        commits.register.replace(content).map_err(redb::Error::Io)?;
+        Ok(commits)
+    }
+
+    /// Records that transaction `number` is durable. The counter is synced in the background.
+    ///
+    /// # Errors
+    /// Returns an error if this write or the sync of an earlier one failed.
+    pub(crate) fn record(&self, number: u64) -> io::Result<()> {
+        self.register.set(self.encode(number))
+    }
+
+    fn encode(&self, number: u64) -> Slot {
+        Valid {
+            store_id: self.store_id,
+            number,
+        }
+        .encode()
+    }
+}
+
+impl Valid {
+    fn encode(self) -> Slot {
+        let mut slot = [0; REGISTER_BYTES];
+        slot[..8].copy_from_slice(&MAGIC);
+        slot[8..12].copy_from_slice(&FORMAT.to_be_bytes());
+        slot[12..20].copy_from_slice(&self.store_id.to_be_bytes());
+        slot[20..CHECKSUM_OFFSET].copy_from_slice(&self.number.to_be_bytes());
+        let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);
+        slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
+        slot
+    }
+}
+
+fn decode(slot: &Slot) -> CounterState {
+    let number = |at: usize| {
+        let bytes = slot[at..].first_chunk().expect("a slot is longer");
+        u64::from_be_bytes(*bytes)
+    };
+    if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
+        return CounterState::Damaged;
+    }
+    let format = u32::from_be_bytes(*slot[8..].first_chunk().expect("a slot is longer"));
+    if format > FORMAT {
+        return CounterState::NewerFormat(format);
+    }
+    CounterState::Note(Valid {
+        store_id: number(12),
+        number: number(20),
+    })
+}
+
+/// Decodes both slots and returns the one with the higher commit number. A torn or corrupt slot is ignored.
+fn decode_slots(slots: Option<[Slot; 2]>) -> CounterState {
+    let Some([first, second]) = slots else {
+        return CounterState::Missing;
+    };
+    match (decode(&first), decode(&second)) {
+        (CounterState::Note(one), CounterState::Note(other)) => {
+            CounterState::Note(if one.number > other.number {
+                one
+            } else {
+                other
+            })
+        }
+        (newer @ CounterState::NewerFormat(_), _) | (_, newer @ CounterState::NewerFormat(_)) => {
+            newer
+        }
+        (CounterState::Damaged, other) => other,
+        (one, _) => one,
+    }
+}
+
+fn check(state: CounterState, loaded: &LoadedStore) -> Result<(), StorageError> {
+    match state {
+        CounterState::NewerFormat(found) => Err(StorageError::NewerFormat {
+            found,
+            known: FORMAT,
+        }),
+        CounterState::Missing if loaded.has_orphaned_journal => {
+            Err(StorageError::corrupt(format!(
+                "there is a journal, but the store that it belongs to is gone: restore it, or {REPLACE}"
+            )))
+        }
+        // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
+        CounterState::Missing | CounterState::Note(Valid { number: 1, .. }) if loaded.created => {
+            Ok(())
+        }
+        CounterState::Note(Valid { number, .. }) if loaded.created => {
+            Err(StorageError::LostStore { commits: number })
+        }
+        CounterState::Missing => Err(StorageError::Uncounted { what: "missing" }),
+        CounterState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+        CounterState::Note(Valid { store_id, .. }) if store_id != loaded.store_id => {
+            Err(StorageError::ForeignCounter {
+                found: store_id,
+                expected: loaded.store_id,
+            })
+        }
+        CounterState::Note(Valid { number, .. }) if number > loaded.recovered_commit => {
+            Err(StorageError::LostCommits {
+                found: loaded.recovered_commit,
+                noted: number,
+                missing: number - loaded.recovered_commit,
+            })
+        }
+        CounterState::Note(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counter_record(number: u64) -> Valid {
+        Valid {
+            store_id: 7,
+            number,
+        }
+    }
+
+    #[test]
+    fn higher_of_two_valid_slots_is_used() {
+        let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
+        for slots in [[old, new], [new, old], [new, new]] {
+            assert_eq!(
+                decode_slots(Some(slots)),
+                CounterState::Note(counter_record(5))
+            );
+        }
+    }
+
+    #[test]
+    fn any_flipped_bit_invalidates_a_slot() {
+        let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
+        for bit in 0..(CHECKSUM_OFFSET + 8) * 8 {
+            let mut corrupt = new;
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(
+                decode_slots(Some([corrupt, old])),
+                CounterState::Note(counter_record(4))
+            );
+            assert_eq!(
+                decode_slots(Some([corrupt, corrupt])),
+                CounterState::Damaged
+            );
+        }
+    }
+
+    #[test]
+    fn newer_slot_format_is_not_reported_as_damage() {
+        let mut slot = counter_record(5).encode();
+        slot[8..12].copy_from_slice(&(FORMAT + 1).to_be_bytes());
+        let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);
+        slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
+        assert_eq!(
+            decode_slots(Some([slot, slot])),
+            CounterState::NewerFormat(FORMAT + 1)
+        );
+    }
+}

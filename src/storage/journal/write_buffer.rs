@@ -1,0 +1,96 @@
+//! The write buffer. A transaction per entry would cost more than applying the entry, so entries that are only in the
+//! write-ahead log (journal), and the writes applied since the last transaction, wait in memory. The next transaction
+//! stores them first. After a crash, the entries are recovered from the journal and applied again.
+
+use crate::state::{KvRecord, KvRevision, Meta, Write};
+use crate::storage::blobs::BlobRef;
+use crate::storage::reader::KvTableView;
+use imbl::OrdMap;
+use raft::eraftpb::{Entry, HardState};
+use std::sync::Arc;
+
+/// Maximum number of buffered entries, and of buffered writes. Both limits are below what `node::log` caches in memory,
+/// so that module never needs to read from this buffer.
+const BUFFERED_MAX: usize = 512;
+/// Maximum total size in bytes of the buffered entries, keys and values.
+const BUFFERED_BYTES_MAX: usize = 1 << 20;
+
+/// Log entries and applied writes that wait in memory for the next store transaction.
+#[derive(Default)]
+pub(in crate::storage) struct WriteBuffer {
+    /// Log entries that continue the log in the store.
+    pub(in crate::storage) entries: Vec<Entry>,
+    /// Blobs to which the journal records of `entries` refer.
+    pub(in crate::storage) held_blobs: Vec<BlobRef>,
+    /// The latest hard state.
+    pub(in crate::storage) hard_state: Option<HardState>,
+    /// The writes of the applied entries, in order.
+    pub(in crate::storage) writes: Vec<Write>,
+    /// The state machine's metadata after `writes`.
+    pub(in crate::storage) state: Option<Meta>,
+    /// The key versions in `writes`, indexed for readers.
+    pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
+    /// Total size in bytes of the buffered entries, keys and values.
+    pub(in crate::storage) bytes: usize,
+    /// Size in bytes of the buffered keys and values, which
+    /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) already includes.
+    pub(in crate::storage) kv_bytes: u64,
+    /// Whether a buffered write removes a key version. Only a transaction can tell how much space that frees.
+    has_removals: bool,
+    /// View of the `kv` table as of the last transaction, opened by the first reader.
+    pub(in crate::storage) table_view: Option<Arc<KvTableView>>,
+}
+
+impl WriteBuffer {
+    /// Returns whether `entries` fit in the buffer.
+    pub(in crate::storage) fn has_room_for(&self, entries: &[Entry]) -> bool {
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.entries.len() + entries.len() <= BUFFERED_MAX
+            && self.bytes + bytes <= BUFFERED_BYTES_MAX
+    }
+
+    /// Buffers `entries` and the accompanying hard state.
+    pub(in crate::storage) fn append(&mut self, entries: &[Entry], hard_state: &HardState) {
+        self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.entries.extend_from_slice(entries);
+        self.hard_state = Some(hard_state.clone());
+    }
+
+    /// Buffers the writes of an applied entry. Returns the size in bytes of their keys and values.
+    pub(in crate::storage) fn add_writes(&mut self, writes: &[Write]) -> u64 {
+        let before = self.kv_bytes;
+        for write in writes {
+            match write {
+                Write::Kv(at, version) => {
+                    let bytes = version.key.len() + version.value.len();
+                    self.bytes += bytes;
+                    self.kv_bytes += bytes as u64;
+                    self.versions.insert(*at, version.clone());
+                }
+                Write::KvGone(at) => {
+                    self.versions.remove(at);
+                    self.has_removals = true;
+                }
+                Write::User(..)
+                | Write::Role(..)
+                | Write::Lease(..)
+                | Write::Member(..)
+                | Write::V2(_)
+                | Write::Token(..) => {}
+            }
+        }
+        self.writes.extend_from_slice(writes);
+        self.kv_bytes - before
+    }
+
+    /// Drops the cached table view, because defragmentation has replaced the store.
+    pub(in crate::storage) fn reset_table_view(&mut self) {
+        self.table_view = None;
+    }
+
+    /// Returns whether the buffer can keep growing, rather than needing a flush.
+    pub(in crate::storage) fn has_room(&self) -> bool {
+        let count = self.entries.len().max(self.writes.len());
+        count < BUFFERED_MAX && self.bytes < BUFFERED_BYTES_MAX && !self.has_removals
+    }
+}

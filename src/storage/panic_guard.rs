@@ -1,0 +1,145 @@
+//! Contains panics from redb. A damaged page can trip redb's assertions in reads, commits and drops. The member treats
+//! such a panic as corruption of its store.
+
+use super::StorageError;
+use std::ops::{Deref, DerefMut};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::Notify;
+
+/// Failure state of the store: whether it is poisoned, and any error that a reader has reported. Clones share the
+/// state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StoreHealth(Arc<StoreHealthInner>);
+
+#[derive(Debug, Default)]
+struct StoreHealthInner {
+    /// Whether the database must not be used any more, for example because redb panicked and its memory may be
+    /// inconsistent.
+    poisoned: AtomicBool,
+    failure: Mutex<Option<StorageError>>,
+    reported: Notify,
+}
+
+impl StoreHealth {
+    /// Runs `work` on the database and catches a panic. After a panic, all later calls fail: redb's locks may be
+    /// poisoned, its write transaction may stay open forever, and its writes cannot be trusted.
+    ///
+    /// # Errors
+    /// Returns the error of `work`, or [`StorageError::Corrupt`] if it panics or the store is already poisoned.
+    pub(super) fn guard<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        if self.is_poisoned() {
+            return Err(StorageError::corrupt("redb has given up on it before"));
+        }
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+            self.poison();
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+            let what = format!("redb gave up on it: {}", text.unwrap_or("no reason given"));
+            Err(StorageError::corrupt(what))
+        })
+    }
+
+    /// Poisons the store, so that nothing more is read from the database or written to its file.
+    pub(super) fn poison(&self) {
+        self.0.poisoned.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the store is poisoned, for example after a panic in redb.
+    pub(super) fn is_poisoned(&self) -> bool {
+        self.0.poisoned.load(Ordering::Acquire)
+    }
+
+    /// Reports a reader's `failure` to the task that can stop the member. Only the first failure is kept.
+    pub(super) fn report(&self, failure: StorageError) {
+        self.failure().get_or_insert(failure);
+        self.0.reported.notify_one();
+    }
+
+    /// Takes the failure that a reader has reported since the last call.
+    pub(super) fn take_failure(&self) -> Option<StorageError> {
+        self.failure().take()
+    }
+
+    /// Waits until a reader reports a failure.
+    pub(super) async fn failed(&self) {
+        self.0.reported.notified().await;
+    }
+
+    fn failure(&self) -> std::sync::MutexGuard<'_, Option<StorageError>> {
+        self.0
+            .failure
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Wraps a redb value and catches any panic when the value is dropped.
+pub(super) struct PanicGuard<T>(Option<T>);
+
+impl<T> PanicGuard<T> {
+    pub(super) fn new(inner: T) -> PanicGuard<T> {
+        PanicGuard(Some(inner))
+    }
+
+    /// Unwraps the value, so that its drop is no longer guarded.
+    pub(super) fn into_inner(mut self) -> T {
+        self.0.take().expect("nobody else takes it")
+    }
+}
+
+impl<T> Deref for PanicGuard<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.0.as_ref().expect("only `into_inner` takes it")
+    }
+}
+
+impl<T> DerefMut for PanicGuard<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        self.0.as_mut().expect("only `into_inner` takes it")
+    }
+}
+
+impl<T> Drop for PanicGuard<T> {
+    fn drop(&mut self) {
+        let inner = self.0.take();
+        // Any cleanup that the panic skipped is redone when the store is next opened.
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(inner)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::platform::REPLACE;
+
+    #[test]
+    fn panic_poisons_the_store() {
+        let health = StoreHealth::default();
+        assert_eq!(health.guard(|| Ok(1)).unwrap(), 1);
+        let broken = health.guard::<()>(|| panic!("page {}", 7)).unwrap_err();
+        let what = "redb gave up on it: page 7";
+        assert_eq!(
+            broken.to_string(),
+            format!("the store is corrupt: {what}; restore it, or {REPLACE}")
+        );
+        assert!(health.guard(|| Ok(1)).is_err());
+    }
+
+    #[test]
+    fn panic_in_drop_is_caught() {
+        struct PanicsOnDrop;
+        impl Drop for PanicsOnDrop {
+            fn drop(&mut self) {
+                panic!("in a drop");
+            }
+        }
+        drop(PanicGuard::new(PanicsOnDrop));
+    }
+}

@@ -1,0 +1,191 @@
+//! Per-row checksums. redb verifies its pages only when it opens a file, so a page that is corrupted while the member
+//! runs would otherwise be served unnoticed.
+//!
+//! Each stored row is followed by 8 bytes, big-endian: the XXH3 of the row, seeded with the XXH3 of the key as redb
+//! stores it, seeded with the XXH3 of the table name. A row therefore also fails the check under another key or in
+//! another table.
+
+use crate::storage::StorageError;
+use crate::storage::panic_guard::PanicGuard;
+use redb::{
+    ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, TableDefinition, TableError,
+    TableHandle as _, WriteTransaction,
+};
+use std::fmt::Write as _;
+use std::ops::Bound;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+pub(in crate::storage) const CHECKSUM_BYTES: usize = 8;
+
+/// A table whose rows end with a checksum.
+pub(in crate::storage) type ChecksummedTable<K> = TableDefinition<'static, K, &'static [u8]>;
+
+/// A table key that can be shown in an error message.
+pub(in crate::storage) trait RowKey: redb::Key + 'static {
+    /// Formats the key for an error message.
+    fn name(key: &Self::SelfType<'_>) -> String;
+}
+
+impl RowKey for &'static str {
+    fn name(key: &&str) -> String {
+        format!("`{key}`")
+    }
+}
+
+impl RowKey for u64 {
+    fn name(key: &u64) -> String {
+        key.to_string()
+    }
+}
+
+impl RowKey for i64 {
+    fn name(key: &i64) -> String {
+        key.to_string()
+    }
+}
+
+impl RowKey for (i64, i64) {
+    fn name((main, sub): &(i64, i64)) -> String {
+        format!("{main}.{sub}")
+    }
+}
+
+impl RowKey for &'static [u8] {
+    fn name(key: &&[u8]) -> String {
+        key.iter().fold(String::new(), |mut name, byte| {
+            let _ = write!(name, "{byte:02x}");
+            name
+        })
+    }
+}
+
+/// Appends the checksum for storing `row` under `key` in `table`.
+pub(in crate::storage) fn append_checksum<K: RowKey>(
+    table: ChecksummedTable<K>,
+    key: &K::SelfType<'_>,
+    mut row: Vec<u8>,
+) -> Vec<u8> {
+    let checksum = checksum(table, key, &row);
+    row.extend_from_slice(&checksum.to_be_bytes());
+    row
+}
+
+/// Verifies the checksum of a row stored under `key` in `table`, and returns the row without it.
+///
+/// # Errors
+/// Returns [`StorageError::Corrupt`], naming the table and key, on a mismatch.
+pub(in crate::storage) fn verify_checksum<'r, K: RowKey>(
+    table: ChecksummedTable<K>,
+    key: &K::SelfType<'_>,
+    stored: &'r [u8],
+) -> Result<&'r [u8], StorageError> {
+    let parts = stored.split_last_chunk::<CHECKSUM_BYTES>();
+    match parts {
+        Some((row, sum)) if u64::from_be_bytes(*sum) == checksum(table, key, row) => Ok(row),
+        Some(_) | None => Err(StorageError::corrupt(format!(
+            "row {} of table `{}` does not match its checksum",
+            K::name(key),
+            table.name()
+        ))),
+    }
+}
+
+fn checksum<K: RowKey>(table: ChecksummedTable<K>, key: &K::SelfType<'_>, row: &[u8]) -> u64 {
+    let table = xxh3_64(table.name().as_bytes());
+    let key_seed = xxh3_64_with_seed(K::as_bytes(key).as_ref(), table);
+    xxh3_64_with_seed(row, key_seed)
+}
+
+/// Copies `table`, if it exists, and verifies its rows as rows of `checksum_table`.
+///
+/// # Errors
+/// Returns [`StorageError::Corrupt`] if a checksum does not match or the row counts differ. A damaged page must not
+/// make rows disappear silently.
+pub(in crate::storage) fn copy<K: RowKey>(
+    from: &ReadTransaction,
+    to: &WriteTransaction,
+    table: ChecksummedTable<K>,
+    checksum_table: ChecksummedTable<K>,
+) -> Result<(), StorageError> {
+    copy_mapped(from, to, table, checksum_table, |_, _| Ok(None))
+}
+
+/// Copies a table like [`copy`], but replaces each row for which `change` returns a new one.
+///
+/// # Errors
+/// Returns the errors of [`copy`] and of `change`.
+pub(in crate::storage) fn copy_mapped<K: RowKey>(
+    from: &ReadTransaction,
+    to: &WriteTransaction,
+    table: ChecksummedTable<K>,
+    checksum_table: ChecksummedTable<K>,
+    mut change: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<Option<Vec<u8>>, StorageError>,
+) -> Result<(), StorageError> {
+    let old = match from.open_table(table) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(()),
+        opened => opened?,
+    };
+    let mut new = PanicGuard::new(to.open_table(table)?);
+    let mut end = new.upper_bound_mut(Bound::<K::SelfType<'_>>::Unbounded)?;
+    for row in old.iter()? {
+        let (key, row) = row?;
+        let (key, row) = (key.value(), row.value());
+        let changed = change(&key, verify_checksum(checksum_table, &key, row)?)?;
+        let changed = changed.map(|row| append_checksum(checksum_table, &key, row));
+        let inserted = end.insert_before(&key, changed.as_deref().unwrap_or(row));
+        inserted.map_err(redb::Error::from)?;
+    }
+    end.close()?;
+    let (expected, found) = (old.len()?, new.len()?);
+    if found != expected {
+        let what = format!(
+            "table `{}` has {expected} rows, and shows {found}",
+            table.name()
+        );
+        return Err(StorageError::corrupt(what));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::platform::REPLACE;
+    use crate::storage::tables::{KV, LOG, ROLES, USERS};
+
+    #[test]
+    fn checksum_fails_under_another_key_or_table() {
+        let stored = append_checksum(USERS, &"alice", b"row".to_vec());
+        assert_eq!(verify_checksum(USERS, &"alice", &stored).unwrap(), b"row");
+        for elsewhere in [
+            verify_checksum(USERS, &"bob", &stored),
+            verify_checksum(ROLES, &"alice", &stored),
+        ] {
+            assert!(matches!(elsewhere, Err(StorageError::Corrupt { .. })));
+        }
+    }
+
+    #[test]
+    fn flipped_bit_error_names_table_and_key_but_not_the_value() {
+        let stored = append_checksum(KV, &(7, 2), b"secret".to_vec());
+        for bit in 0..stored.len() * 8 {
+            let mut corrupt = stored.clone();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            let error = verify_checksum(KV, &(7, 2), &corrupt)
+                .unwrap_err()
+                .to_string();
+            let what = "row 7.2 of table `kv` does not match its checksum";
+            assert_eq!(
+                error,
+                format!("the store is corrupt: {what}; restore it, or {REPLACE}")
+            );
+        }
+    }
+
+    #[test]
+    fn truncated_row_is_corrupt() {
+        for stored in [&[][..], &[0; 7], &[0; 8]] {
+            assert!(verify_checksum(LOG, &1, stored).is_err());
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Reads everything in an etcd snapshot except the key versions. This data is comparatively small, and a member keeps
+//! it in memory too.
+
+use super::super::error::BackupError;
+use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
+use super::history::KeyHistory;
+use super::rows::LoadedBucket;
+use crate::bolt::{Bucket, Database};
+use crate::pb::{authpb, etcdserverpb, leasepb};
+use crate::state::{LeaseRecord, Meta, PasswordHash, Permission, RoleName, UserRecord, role_row};
+use crate::storage::record::{encode_lease, encode_meta, encode_role, encode_user};
+use crate::storage::row_checksum::append_checksum;
+use crate::storage::snapshot::part::checksum;
+use crate::storage::snapshot::{RawRow, RowTable, SnapshotKey as _};
+use crate::storage::tables::{BACKUP_FORMAT, LEASES, META, ROLES, STATE_KEY, USERS};
+use crate::wire::permission_from_pb;
+use bytes::Bytes;
+use prost::Message;
+use std::collections::BTreeMap;
+use std::io::{Read, Seek};
+
+/// Name of the bucket that holds the key versions.
+pub(super) const KEY_BUCKET: &str = "key";
+
+/// Buckets that describe the old cluster's membership. They are ignored, because the new cluster has its own members.
+const IGNORED_BUCKETS: [&str; 2] = ["members", "members_removed"];
+
+/// Major and minor version of the newest etcd release whose snapshots are supported.
+const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
+
+/// The contents of an etcd snapshot, except for the key versions themselves.
+pub(super) struct EtcdMetadata {
+    /// The state, user, role and lease rows, converted to the store's format.
+    pub(super) rows: Vec<RawRow>,
+    /// The bucket that holds the key versions.
+    pub(super) versions: Bucket,
+    /// Decides which key versions are restored.
+    pub(super) history: KeyHistory,
+    /// Warnings about data that is not restored, one sentence each.
+    pub(super) remarks: Vec<String>,
+}
+
+impl EtcdMetadata {
+    /// Reads and converts the small buckets of `database`, and scans its key versions.
+    ///
+    /// # Errors
+    /// Returns [`BackupError::Etcd`] for a snapshot of a newer etcd, and [`BackupError::Damaged`] for invalid contents.
+    pub(super) fn read<F: Read + Seek>(
+        database: &mut Database<F>,
+    ) -> Result<EtcdMetadata, BackupError> {
+        let mut buckets: BTreeMap<Bytes, Bucket> = database.buckets()?.into_iter().collect();
+        let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
+            Some(bucket) => LoadedBucket::read(database, bucket),
+            None => Ok(LoadedBucket::default()),
+        };
+        let (meta, auth) = (take("meta")?, take("auth")?);
+        let own = take(GATEHOUSE_BUCKET)?;
+        check_format(&own)?;
+        // etcd 3.6 has no v2 API, and is the first release to write `storageVersion`.
+        let may_have_v2 = meta.get("storageVersion").is_none() && own.0.is_empty();
+        for version in [
+            meta.get("storageVersion"),
+            take("cluster")?.get("clusterVersion"),
+        ] {
+            version.map_or(Ok(()), |version| check_etcd_version(version))?;
+        }
+        let [users, roles, leases] = [take("authUsers")?, take("authRoles")?, take("lease")?];
+        let alarms = take("alarm")?;
+        let versions = buckets.remove(KEY_BUCKET.as_bytes());
+        let versions = versions.ok_or(BackupError::Damaged("it has no keys"))?;
+        let compacted = meta
+            .number("scheduledCompactRev")?
+            .max(meta.number("finishedCompactRev")?);
+        let history = KeyHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
+        let meta = Meta {
+            applied_index: meta.positive_number("consistent_index")?,
+            // etcd 3.4 does not store the term.
+            applied_term: meta.positive_number("term")?,
+            kv_revision: history.newest,
+            compact_revision: history.compacted,
+            auth_enabled: auth.get("authEnabled").is_some_and(|on| *on == [1][..]),
+            auth_revision: auth.positive_number("authRevision")?,
+            ..Meta::default()
+        };
+        let mut rows = vec![state_row(&meta)];
+        for (name, user) in &users.0 {
+            rows.push(user_row(name, user, meta.auth_revision)?);
+        }
+        for (name, role) in &roles.0 {
+            rows.push(role_row_of(name, role)?);
+        }
+        for (id, lease) in &leases.0 {
+            rows.push(lease_row(id, lease, meta.applied_index)?);
+        }
+        // Members compare their digests, which must differ if they were restored from different files.
+        let digest = checksum(history.digest, &rows);
+        rows[0] = state_row(&Meta { digest, ..meta });
+        let others = buckets.into_keys();
+        let others = others.filter(|name| !IGNORED_BUCKETS.iter().any(|known| name == *known));
+        let others = others.map(|name| {
+            let name = name.escape_ascii();
+            format!("bucket `{name}` is not taken over, since nobody here knows what it is for")
+        });
+        let mut remarks: Vec<String> = alarms
+            .0
+            .into_keys()
+            .map(alarm_warning)
+            .chain(others)
+            .collect();
+        if may_have_v2 {
+            remarks.push("keys of etcd's v2 API are never part of a snapshot".to_owned());
+        }
+        Ok(EtcdMetadata {
+            rows,
+            versions,
+            history,
+            remarks,
+        })
+    }
+}
+
+fn check_etcd_version(version: &[u8]) -> Result<(), BackupError> {
+    let text = version.escape_ascii().to_string();
+    let mut numbers = text.split('.').map(str::parse);
+    match [numbers.next(), numbers.next()] {
+        [Some(Ok(major)), Some(Ok(minor))] if [major, minor] <= NEWEST_ETCD_VERSION => Ok(()),
+        _ => Err(BackupError::Etcd { found: text }),
+    }
+}
+
+fn check_format(own: &LoadedBucket) -> Result<(), BackupError> {
+    let format = own.get(FORMAT_ROW).and_then(|row| row.first_chunk());
+    match format.map(|bytes| u32::from_be_bytes(*bytes)) {
+        Some(found) if found > BACKUP_FORMAT => Err(BackupError::Format { found }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Decodes the protobuf message of a user, role or lease.
+fn decode<M: Message + Default>(row: &Bytes) -> Result<M, BackupError> {
+    let message = M::decode(row.clone());
+    message.map_err(|_| BackupError::Damaged("a user, role or lease cannot be read"))
+}
+
+fn text(name: &Bytes) -> Result<&str, BackupError> {
+    let text = std::str::from_utf8(name);
+    text.map_err(|_| BackupError::Damaged("the name of a user or role is no text"))
+}
+
+fn state_row(meta: &Meta) -> RawRow {
+    RawRow {
+        table: RowTable::State,
+        key: Bytes::from_static(STATE_KEY.as_bytes()),
+        value: append_checksum(META, &STATE_KEY, encode_meta(meta)).into(),
+    }
+}
+
+fn user_row(name: &Bytes, row: &Bytes, auth_revision: u64) -> Result<RawRow, BackupError> {
+    let name = text(name)?;
+    let user: authpb::User = decode(row)?;
+    let user = UserRecord {
+        password: PasswordHash(user.password),
+        no_password: user.options.is_some_and(|options| options.no_password),
+        roles: user.roles.into_iter().map(RoleName).collect(),
+        created_revision: auth_revision,
+        password_revision: auth_revision,
+    };
+    Ok(RawRow {
+        table: RowTable::Users,
+        key: <&str>::pack(&name),
+        value: append_checksum(USERS, &name, encode_user(&user)).into(),
+    })
+}
+
+fn role_row_of(name: &Bytes, row: &Bytes) -> Result<RawRow, BackupError> {
+    let name = role_row(&text(name)?.into());
+    let role: authpb::Role = decode(row)?;
+    let permissions = role.key_permission.into_iter().map(permission_from_pb);
+    let permissions: Vec<Permission> = permissions.collect();
+    Ok(RawRow {
+        table: RowTable::Roles,
+        key: <&str>::pack(&name.as_str()),
+        value: append_checksum(ROLES, &name.as_str(), encode_role(&permissions)).into(),
+    })
+}
+
+fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<RawRow, BackupError> {
+    let lease: leasepb::Lease = decode(row)?;
+    if *id != lease.id.to_be_bytes()[..] {
+        return Err(BackupError::Damaged(
+            "a lease stands in another one's place",
+        ));
+    }
+    let record = LeaseRecord {
+        ttl: lease.ttl,
+        remaining_ttl: lease.remaining_ttl,
+        renewed_index: applied_index,
+    };
+    Ok(RawRow {
+        table: RowTable::Leases,
+        key: i64::pack(&lease.id),
+        value: append_checksum(LEASES, &lease.id, encode_lease(&record)).into(),
+    })
+}
+
+/// Formats the warning for an alarm, which etcd stores as a key with an empty value.
+fn alarm_warning(row: Bytes) -> String {
+    let alarm = etcdserverpb::AlarmMember::decode(row).unwrap_or_default();
+    let kind = alarm.alarm().as_str_name();
+    let member = alarm.member_id;
+    format!("alarm {kind} of member {member:x} is not taken over: a new member raises its own")
+}

@@ -1,0 +1,133 @@
+//! Reader for the legacy backup format, which holds the rows of a snapshot except tokens and members.
+//!
+//! A file starts with [`MAGIC`] and the row format (4 bytes, big-endian). Parts follow, each a 4-byte length and a
+//! `gatehousepb.SnapshotPart`; the last one has `last` set. Zeros pad the file to a multiple of 512 bytes, and the
+//! SHA-256 of all preceding bytes ends it.
+
+use super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
+use super::error::BackupError;
+use super::status::BackupStatus;
+use crate::pb::gatehousepb as pb;
+use crate::storage::record::decode_meta;
+use crate::storage::row_checksum::verify_checksum;
+use crate::storage::snapshot::part::{CHECKSUM_START, checksum, rows_from_pb};
+use crate::storage::snapshot::{RawRow, RowTable};
+use crate::storage::tables::{BACKUP_FORMAT, META, STATE_KEY};
+use bytes::Bytes;
+use prost::Message as _;
+use std::io::{self, Read, Seek, SeekFrom};
+
+const MAGIC: &[u8; 16] = b"gatehouse backup";
+const HEADER_BYTES: usize = MAGIC.len() + 4;
+
+/// Maximum accepted size of a part in bytes, far above that of a part with the largest row that a member accepts.
+const PART_BYTES_MAX: u64 = 1 << 30;
+
+fn header() -> [u8; HEADER_BYTES] {
+    let mut head = [0; HEADER_BYTES];
+    head[..MAGIC.len()].copy_from_slice(MAGIC);
+    head[MAGIC.len()..].copy_from_slice(&BACKUP_FORMAT.to_be_bytes());
+    head
+}
+
+/// Returns whether `file` starts with the magic bytes of the legacy format.
+pub(super) fn has_magic(file: &mut impl Read) -> io::Result<bool> {
+    let mut begin = Vec::new();
+    file.take(MAGIC.len() as u64).read_to_end(&mut begin)?;
+    Ok(begin == MAGIC)
+}
+
+/// Reader for a backup file in the legacy format.
+pub(super) struct LegacyBackupFile<F> {
+    file: io::BufReader<F>,
+    length: u64,
+    number: u64,
+    checksum: u64,
+    ended: bool,
+}
+
+impl<F: Read + Seek> LegacyBackupFile<F> {
+    /// Checks the header and checksum of `file`, which is `length` bytes long and for which [`has_magic`] returned true.
+    ///
+    /// # Errors
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or has another format version.
+    pub(super) fn open(file: F, length: u64) -> Result<LegacyBackupFile<F>, BackupError> {
+        const CUT_SHORT: BackupError = BackupError::Damaged("its end is missing");
+        if length < HEADER_BYTES as u64 {
+            return Err(CUT_SHORT);
+        }
+        let mut file = io::BufReader::with_capacity(1 << 16, file);
+        file.rewind()?;
+        let mut found = [0; HEADER_BYTES];
+        file.read_exact(&mut found)?;
+        if found != header() {
+            let format = found[MAGIC.len()..].first_chunk();
+            let found = u32::from_be_bytes(*format.expect("a head is longer"));
+            return Err(BackupError::Format { found });
+        }
+        if length % BLOCK_BYTES != CHECKSUM_BYTES {
+            return Err(CUT_SHORT);
+        }
+        if !matches(&mut file, length)? {
+            return Err(BackupError::Damaged("it does not match its checksum"));
+        }
+        file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
+        Ok(LegacyBackupFile {
+            file,
+            length,
+            number: 1,
+            checksum: CHECKSUM_START,
+            ended: false,
+        })
+    }
+
+    /// Returns the rows of the next part, or `None` after the last part.
+    ///
+    /// # Errors
+    /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
+    /// parts are valid.
+    pub(super) fn rows(&mut self) -> Result<Option<Vec<RawRow>>, BackupError> {
+        const INVALID_PART: BackupError = BackupError::Damaged("a part is not as it was written");
+        if self.ended {
+            return Ok(None);
+        }
+        let mut length = [0; 4];
+        self.file.read_exact(&mut length)?;
+        let length = u64::from(u32::from_be_bytes(length));
+        if length > PART_BYTES_MAX.min(self.length) {
+            return Err(INVALID_PART);
+        }
+        let mut part = Vec::new();
+        (&mut self.file).take(length).read_to_end(&mut part)?;
+        let part = pb::SnapshotPart::decode(Bytes::from(part)).map_err(|_| INVALID_PART)?;
+        let rows = rows_from_pb(part.rows).ok_or(INVALID_PART)?;
+        self.checksum = checksum(self.checksum, &rows);
+        if (part.number, part.checksum) != (self.number, self.checksum) {
+            return Err(INVALID_PART);
+        }
+        self.number += 1;
+        self.ended = part.last;
+        Ok(Some(rows))
+    }
+
+    /// Reads all parts and returns the summary of the backup.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`LegacyBackupFile::open`].
+    pub(super) fn status(mut self) -> Result<BackupStatus, BackupError> {
+        let (mut revision, mut total_keys) = (None, 0);
+        while let Some(rows) = self.rows()? {
+            total_keys += rows.iter().filter(|row| row.table == RowTable::Kv).count() as u64;
+            if let Some(state) = rows.iter().find(|row| row.table == RowTable::State) {
+                let meta = verify_checksum(META, &STATE_KEY, &state.value).and_then(decode_meta);
+                revision = meta.ok().map(|meta| meta.kv_revision);
+            }
+        }
+        Ok(BackupStatus {
+            hash: u32::try_from(self.checksum >> 32).expect("32 bits are left"),
+            revision: revision.ok_or(BackupError::Damaged("it has no state"))?,
+            total_keys,
+            total_size: self.length,
+        })
+    }
+}

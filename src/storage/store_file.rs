@@ -1,0 +1,37 @@
+//! The open database file of the store.
+
+use super::StorageError;
+use super::panic_guard::{PanicGuard, StoreHealth};
+use super::tracked_backend::TrackedBackend;
+use redb::{Database, StorageBackend};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// An open redb database with its file size. Readers keep it open even after defragmentation has replaced it.
+pub(super) struct StoreFile {
+    pub(super) database: PanicGuard<Database>,
+    size: Arc<AtomicU64>,
+}
+
+impl StoreFile {
+    pub(super) fn new(
+        backend: impl StorageBackend,
+        cache_bytes: usize,
+        health: &StoreHealth,
+    ) -> Result<StoreFile, StorageError> {
+        let (backend, size) =
+            TrackedBackend::new(backend, health.clone()).map_err(redb::Error::Io)?;
+        let database = Database::builder()
+            .set_cache_size(cache_bytes)
+            // By default, redb does not verify the pages of a file that was closed cleanly.
+            .set_check_integrity_on_open(true)
+            .create_with_backend(backend)?;
+        let database = PanicGuard::new(database);
+        Ok(StoreFile { database, size })
+    }
+
+    /// Returns the file size in bytes.
+    pub(super) fn size_bytes(&self) -> u64 {
+        self.size.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,134 @@
+//! Tests that a member rejects a mix of files that were copied at different times.
+
+use super::blobs::{append_put, apply, sync};
+use super::entries;
+use super::journal::{CrashableFile, MemberFiles, journaled};
+use crate::storage::{Durability, StorageError};
+use raft::eraftpb::HardState;
+use redb::StorageBackend as _;
+
+/// Returns three successive offline copies of a member's files. Before each copy, the member ran and wrote two more
+/// entries to its write-ahead log (journal).
+fn copies() -> [MemberFiles; 3] {
+    let mut files = MemberFiles::default();
+    [1, 3, 5].map(|first| {
+        let (storage, loaded) = files.open();
+        assert_eq!(loaded.last_index, first - 1);
+        journaled(&storage, &entries(first..=first + 1, 1), 1);
+        drop(storage);
+        files = files.crashed();
+        files.crashed()
+    })
+}
+
+fn open_error(files: &MemberFiles) -> String {
+    files.try_open().map(drop).unwrap_err().to_string()
+}
+
+#[test]
+fn journal_older_or_newer_than_the_store_is_rejected() {
+    let [first, second, third] = copies();
+    for (store, journal, relation) in [
+        (&third, &second.journal, "is older than"),
+        (&third, &first.journal, "is older than"),
+        (&second, &first.journal, "is older than"),
+        (&first, &second.journal, "is newer than"),
+        (&first, &third.journal, "is newer than"),
+        (&second, &third.journal, "is newer than"),
+        (
+            &second,
+            &CrashableFile::default(),
+            "is missing or empty, and is needed by",
+        ),
+    ] {
+        let mixed = MemberFiles {
+            journal: journal.clone(),
+            ..store.crashed()
+        };
+        let text = open_error(&mixed);
+        let files = format!("the journal, member.journal, {relation} the store, member.redb:");
+        assert!(text.starts_with(&files), "{text}");
+        assert!(text.contains("Restore both files from the same moment, or remove the member"));
+    }
+    for (files, last_index) in [(first, 2), (second, 4), (third, 6)] {
+        assert_eq!(files.open().1.last_index, last_index);
+    }
+}
+
+#[test]
+fn outdated_journal_without_records_is_detected_by_its_mark() {
+    let mut files = MemberFiles::default();
+    let mut copies = Vec::new();
+    for _ in 0..3 {
+        drop(files.open());
+        files = files.crashed();
+        copies.push(files.crashed());
+    }
+    let older = MemberFiles {
+        journal: copies[0].journal.clone(),
+        ..copies[2].crashed()
+    };
+    assert!(open_error(&older).contains("is older than"));
+    copies.iter().for_each(|files| drop(files.open()));
+}
+
+#[test]
+fn journal_behind_a_cleanly_closed_store_is_rejected() {
+    let files = MemberFiles::default();
+    let (storage, _) = files.open();
+    journaled(&storage, &entries(1..=1, 1), 1);
+    let early = files.crashed();
+    journaled(&storage, &entries(2..=2, 1), 1);
+    storage.flush_write_buffer().unwrap();
+    journaled(&storage, &entries(3..=3, 1), 1);
+    drop(storage);
+    let mixed = MemberFiles {
+        journal: early.journal,
+        ..files.crashed()
+    };
+    assert!(open_error(&mixed).contains("is older than"));
+    assert_eq!(files.crashed().open().1.last_index, 3);
+}
+
+#[test]
+fn blob_file_older_than_the_store_is_rejected() {
+    let mut files = MemberFiles::default();
+    let mut copies = Vec::new();
+    for index in 1..=3 {
+        let (storage, _) = files.open();
+        let write = append_put(&storage, index);
+        apply(&storage, &[write], index);
+        sync(&storage);
+        drop(storage);
+        files = files.crashed();
+        copies.push(files.crashed());
+    }
+    for early in &copies[..2] {
+        let mixed = MemberFiles {
+            blobs: early.blobs.clone(),
+            ..files.crashed()
+        };
+        let rejected = mixed.try_open().map(drop).unwrap_err();
+        assert!(matches!(rejected, StorageError::OtherBlobs), "{rejected}");
+        let text = rejected.to_string();
+        assert!(text.contains("member.blobs, is damaged or older than the store, member.redb"));
+    }
+    drop(files.open());
+}
+
+/// The record is long enough to reach the mark. Once the record is torn, only the mark ties the journal to its store.
+#[test]
+fn torn_first_record_does_not_destroy_the_generation_mark() {
+    let files = MemberFiles::default();
+    let (storage, _) = files.open();
+    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let many = entries(1..=6_000, 1);
+    transaction.tables().append(&many, 0).unwrap();
+    let hard_state = HardState::default();
+    transaction.tables().put_hard_state(&hard_state).unwrap();
+    transaction.commit().unwrap();
+    let (intact, torn) = (files.crashed(), files.crashed());
+    assert_eq!(intact.open().1.last_index, 6_000);
+    torn.journal.write(0, &[0xff; 12]).unwrap();
+    assert_eq!(torn.open().1.last_index, 0);
+}

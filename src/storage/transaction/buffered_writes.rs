@@ -1,0 +1,139 @@
+//! Writes that need no store transaction. The write-ahead log (journal) makes entries durable, and their effects wait
+//! in the write buffer for the next transaction.
+
+use crate::pb::gatehousepb as pb;
+use crate::state::{Meta, Write};
+use crate::storage::blobs::{BlobRef, should_journal_by_reference};
+use crate::storage::entry::entry_row;
+use crate::storage::reader::KvTableView;
+use crate::storage::transaction::encode_raft;
+use crate::storage::{Durability, Reader, Storage, StorageError, record};
+use bytes::Bytes;
+use raft::eraftpb::{Entry, HardState};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+impl Storage {
+    /// Appends `entries` and the hard state to the journal, and buffers them for the next transaction. As with a
+    /// [`Durability::Journaled`] transaction, they are durable after the disk's next barrier, but [`Storage::entries`]
+    /// does not see them until they are stored.
+    ///
+    /// Returns the commit number. Returns `None` and does nothing if the journal or the write buffer is full, in which
+    /// case the caller must use a transaction.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
+    pub(crate) fn journal(
+        &self,
+        entries: &[Entry],
+        hard_state: &HardState,
+    ) -> Result<Option<u64>, StorageError> {
+        if self.shared.is_sync_due() {
+            return Ok(None);
+        }
+        let (mut journal, mut buffer) = (self.shared.journal(), self.shared.write_buffer());
+        if !buffer.has_room_for(entries) {
+            return Ok(None);
+        }
+        let number = self.shared.last_commit.load(Ordering::Relaxed) + 1;
+        let (encoded, held) = self.encode_for_journal(entries)?;
+        let record = pb::JournalRecord {
+            commit: number,
+            hard_state: encode_raft(hard_state).into(),
+            entries: encoded,
+        };
+        journal.append(&record).map_err(redb::Error::Io)?;
+        buffer.append(entries, hard_state);
+        buffer.held_blobs.extend(held);
+        self.shared.last_commit.store(number, Ordering::Relaxed);
+        Ok(Some(number))
+    }
+
+    /// Encodes `entries` for a journal record. Also returns the blobs that they refer to, which have been synced.
+    fn encode_for_journal(
+        &self,
+        entries: &[Entry],
+    ) -> Result<(Vec<Bytes>, Vec<BlobRef>), StorageError> {
+        if !should_journal_by_reference(entries) {
+            let encoded = entries.iter().map(record::encode_entry);
+            return Ok((encoded.map(Bytes::from).collect(), Vec::new()));
+        }
+        let mut blobs = self.shared.blobs.begin_change();
+        let encoded = entries.iter().map(|entry| entry_row(entry, &mut blobs));
+        let encoded = encoded.map(|row| row.map(Bytes::from));
+        let encoded = encoded.collect::<Result<_, _>>()?;
+        blobs.write_out(true).map_err(redb::Error::Io)?;
+        Ok((encoded, blobs.into_held_refs()))
+    }
+
+    /// Buffers the writes of an applied entry. New readers see them immediately, and the next transaction stores them.
+    /// Call [`Storage::buffer_applied_state`] before that transaction begins.
+    pub(crate) fn buffer_writes(&self, writes: &[Write]) {
+        let bytes = self.shared.write_buffer().add_writes(writes);
+        self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Buffers the state machine's metadata, including the applied index, and the hard state whose commit index covers
+    /// it. Flushes the write buffer if it is full, and returns whether it did.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn buffer_applied_state(
+        &self,
+        meta: Option<Meta>,
+        hard_state: &HardState,
+    ) -> Result<bool, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        buffer.state = meta.or(buffer.state);
+        buffer.hard_state = Some(hard_state.clone());
+        let has_room = buffer.has_room();
+        drop(buffer);
+        if !has_room {
+            self.flush_write_buffer()?;
+        }
+        Ok(!has_room)
+    }
+
+    /// Stores the contents of the write buffer in a deferred transaction.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn flush_write_buffer(&self) -> Result<(), StorageError> {
+        self.begin(Durability::Deferred)?.commit().map(drop)
+    }
+
+    /// Planted bug: syncs the current applied index with the revision of the last transaction, and leaves the later
+    /// writes in the buffer.
+    pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);
+        let first = buffer.versions.get_min().map(|(at, _)| at.main);
+        if let (Some(meta), Some(first)) = (&mut buffer.state, first) {
+            meta.kv_revision = first - 1;
+        }
+        drop(buffer);
+        let number = self.begin(Durability::Synced)?.commit()?;
+        self.buffer_writes(&writes);
+        self.shared.write_buffer().state = state;
+        Ok(number)
+    }
+
+    /// Returns a reader of the current values, including buffered ones.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn reader(&self) -> Result<Reader, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        let stored = match &buffer.table_view {
+            Some(stored) => Arc::clone(stored),
+            None => {
+                let open = || KvTableView::open(self.store_file(), self.shared.blobs.reader());
+                let stored = Arc::new(self.health.guard(open)?);
+                buffer.table_view = Some(Arc::clone(&stored));
+                stored
+            }
+        };
+        let versions = buffer.versions.clone();
+        Ok(Reader::new(stored, versions, self.health.clone()))
+    }
+}

@@ -1,0 +1,88 @@
+//! Computes the minimum cluster version that a log entry requires: the newest version that introduced any of its fields
+//! or enum values.
+
+mod table;
+
+#[cfg(test)]
+mod tests;
+
+use crate::state::Version;
+use bytes::Bytes;
+use prost::encoding::{WireType, decode_key, decode_varint};
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use table::FIELD_VERSIONS;
+
+/// The version table's entry for one protobuf field or enum value.
+#[derive(Clone, Copy)]
+struct FieldVersion {
+    since: Version,
+    /// Name of the field's message or enum type, if its contents must be inspected too.
+    nested_type: Option<&'static str>,
+}
+
+/// Returns the minimum cluster version that can decode an entry produced by [`super::entry::encode`].
+pub(crate) fn required_version(entry: &Bytes) -> Version {
+    // Skip the first byte, which is the entry format version.
+    required_by_message("InternalRaftRequest", entry.get(1..).unwrap_or_default())
+}
+
+fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
+    let mut needed = Version::OLDEST;
+    while let Ok((number, wire_type)) = decode_key(&mut rest) {
+        let field = lookup_field(message, number.into());
+        let nested_type = field.as_ref().and_then(|field| field.nested_type);
+        needed = needed.max(field.map_or(Version::OLDEST, |field| field.since));
+        match wire_type {
+            WireType::Varint => {
+                let value = decode_varint(&mut rest).unwrap_or_default();
+                let value =
+                    nested_type.and_then(|nested_type| self::lookup_field(nested_type, value));
+                needed = needed.max(value.map_or(Version::OLDEST, |value| value.since));
+            }
+            WireType::LengthDelimited => {
+                let length = decode_varint(&mut rest).unwrap_or_default();
+                let length = usize::try_from(length).unwrap_or(usize::MAX);
+                let (payload, tail) = rest.split_at(length.min(rest.len()));
+                if let Some(nested_type) = nested_type {
+                    needed = needed.max(required_by_message(nested_type, payload));
+                }
+                rest = tail;
+            }
+            WireType::SixtyFourBit => rest = rest.get(8..).unwrap_or_default(),
+            WireType::ThirtyTwoBit => rest = rest.get(4..).unwrap_or_default(),
+            WireType::StartGroup | WireType::EndGroup => {}
+        }
+    }
+    needed
+}
+
+/// Looks up a field or enum value by its number. A number that is not in the table came from a client, and every
+/// version accepts it unchanged.
+fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
+    static FIELDS: LazyLock<BTreeMap<(&str, u64), FieldVersion>> = LazyLock::new(|| {
+        let rows = FIELD_VERSIONS.iter();
+        rows.flat_map(|(since, type_name, spec)| parse_row(*since, type_name, spec))
+            .collect()
+    });
+    FIELDS.get(&(type_name, number)).copied()
+}
+
+/// Parses one row of the version table.
+fn parse_row(
+    since: Version,
+    type_name: &'static str,
+    spec: &'static str,
+) -> impl Iterator<Item = ((&'static str, u64), FieldVersion)> {
+    spec.split(' ').filter_map(move |spec| {
+        let (_, definition) = spec.split_once('=')?;
+        let (number, nested_type) = match definition.split_once(':') {
+            Some((number, nested_type)) => (number, Some(nested_type)),
+            None => (definition, None),
+        };
+        Some((
+            (type_name, number.parse().ok()?),
+            FieldVersion { since, nested_type },
+        ))
+    })
+}

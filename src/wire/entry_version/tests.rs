@@ -1,0 +1,126 @@
+//! Tests that the version table covers every field that a log entry can contain.
+
+use super::required_version;
+use super::table::FIELD_VERSIONS;
+use crate::state::v2::{self, Caller as V2Caller};
+use crate::state::{Caller, Command, Op, Put, Txn, TxnOp, Version};
+use crate::wire::entry::encode;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Parses the `.proto` files of log entries. Returns the fields or values of every message and enum, in the notation of
+/// the version table.
+fn protos() -> BTreeMap<String, BTreeSet<String>> {
+    let files = [
+        include_str!("../../../proto/internal.proto"),
+        include_str!("../../../proto/rpc.proto"),
+        include_str!("../../../proto/auth.proto"),
+    ];
+    let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let lines = files.iter().flat_map(|file| file.lines());
+    // Stack of open blocks. A field belongs to the innermost block that is not a `oneof`.
+    let mut open: Vec<(&str, &str)> = Vec::new();
+    for line in lines {
+        let line = line.split("//").next().unwrap_or_default().trim();
+        let words: Vec<&str> = line
+            .split([' ', '{', ';'])
+            .filter(|word| !word.is_empty())
+            .collect();
+        match words[..] {
+            [kind @ ("message" | "enum" | "oneof" | "service"), name, ..] => {
+                if kind == "message" || kind == "enum" {
+                    found.entry(name.to_owned()).or_default();
+                }
+                if !line.ends_with('}') {
+                    open.push((kind, name));
+                }
+            }
+            ["}"] => drop(open.pop()),
+            [
+                "syntax" | "package" | "import" | "rpc" | "reserved" | "option",
+                ..,
+            ]
+            | [] => {}
+            [.., name, "=", number] => {
+                let parent = open.iter().rev().find(|(kind, _)| *kind != "oneof");
+                let (kind, parent) = parent.expect("a field stands in something");
+                let field_type = words[words.len().saturating_sub(4)];
+                let field_type = field_type.rsplit('.').next().filter(|_| *kind == "message");
+                let spec = format!("{name}={number}:{}", field_type.unwrap_or_default());
+                found.entry((*parent).to_owned()).or_default().insert(spec);
+            }
+            _ => {}
+        }
+    }
+    // Drop the type suffix of fields that are neither messages nor enums.
+    let names: BTreeSet<String> = found.keys().cloned().collect();
+    for spec in found.values_mut() {
+        let known = |spec: &String| match spec.split_once(':') {
+            Some((field, field_type)) if !names.contains(field_type) => field.to_owned(),
+            _ => spec.clone(),
+        };
+        *spec = spec.iter().map(known).collect();
+    }
+    found
+}
+
+#[test]
+fn version_table_lists_every_field_that_an_entry_can_contain() {
+    let protos = protos();
+    let mut listed: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for (_, name, fields) in FIELD_VERSIONS {
+        let fields = fields.split(' ').filter(|fields| !fields.is_empty());
+        listed
+            .entry(name)
+            .or_default()
+            .extend(fields.map(str::to_owned));
+    }
+    let mut reached = BTreeSet::new();
+    let mut next = vec!["InternalRaftRequest".to_owned()];
+    while let Some(name) = next.pop() {
+        if !reached.insert(name.clone()) {
+            continue;
+        }
+        let fields = &protos[&name];
+        assert_eq!(
+            Some(fields),
+            listed.get(name.as_str()),
+            "what `{name}` of `proto/` can say, and what `src/wire/since/table.rs` has of it: which version brought the difference?"
+        );
+        let field_type = fields.iter().filter_map(|fields| fields.split_once(':'));
+        next.extend(field_type.map(|(_, field_type)| field_type.to_owned()));
+    }
+    let listed: BTreeSet<String> = listed.into_keys().map(str::to_owned).collect();
+    assert_eq!(listed, reached, "nothing else stands in the table");
+}
+
+fn version_for(op: Op) -> Version {
+    required_version(&encode(&Command {
+        request_id: 7,
+        caller: Caller::INTERNAL,
+        op,
+    }))
+}
+
+#[test]
+fn entry_requires_the_version_of_its_newest_field() {
+    let put = Put {
+        key: "k".into(),
+        value: "v".into(),
+        lease: 1 << 40,
+        ..Put::default()
+    };
+    let txn = Txn {
+        success: vec![TxnOp::Put(put.clone()), TxnOp::Txn(Txn::default())],
+        ..Txn::default()
+    };
+    let v2_command = v2::Command {
+        caller: V2Caller::Decided,
+        op: v2::Op::Expire(5),
+    };
+    assert_eq!(version_for(Op::Put(put)), Version::OLDEST);
+    assert_eq!(version_for(Op::Txn(txn)), Version::OLDEST);
+    assert_eq!(version_for(Op::AuthEnable), Version::OLDEST);
+    assert_eq!(version_for(Op::V2(Box::new(v2_command))), Version::V0_2);
+    let version = Op::ClusterVersion(Version::CURRENT);
+    assert_eq!(version_for(version), Version::V0_2);
+}

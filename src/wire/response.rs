@@ -1,0 +1,202 @@
+//! Converts the state machine's results to protobuf responses. Requests are converted in `request.rs`, which the log
+//! entry codec also uses.
+
+use crate::pb::etcdserverpb as pb;
+use crate::pb::mvccpb;
+use crate::state::{DeleteResult, KeyValue, RangeResult, TxnOpResponse, TxnResponse};
+
+/// Builds the protobuf response to a range read.
+pub(crate) fn range_response(header: pb::ResponseHeader, found: RangeResult) -> pb::RangeResponse {
+    let RangeResult { kvs, more, count } = found;
+    pb::RangeResponse {
+        header: Some(header),
+        kvs: kvs.into_iter().map(key_value).collect(),
+        more,
+        count,
+    }
+}
+
+/// Builds the protobuf response to a put.
+pub(crate) fn put_response(
+    header: pb::ResponseHeader,
+    prev_kv: Option<KeyValue>,
+) -> pb::PutResponse {
+    pb::PutResponse {
+        header: Some(header),
+        prev_kv: prev_kv.map(key_value),
+    }
+}
+
+/// Builds the protobuf response to a deletion.
+pub(crate) fn delete_range_response(
+    header: pb::ResponseHeader,
+    deleted: DeleteResult,
+) -> pb::DeleteRangeResponse {
+    let DeleteResult { deleted, prev_kvs } = deleted;
+    pb::DeleteRangeResponse {
+        header: Some(header),
+        deleted,
+        prev_kvs: prev_kvs.into_iter().map(key_value).collect(),
+    }
+}
+
+/// Builds the protobuf response to a transaction. Each operation's response has a header with only the revision that
+/// the operation saw or created. A nested transaction's response has an empty header (etcd's
+/// `server/etcdserver/txn/txn.go`).
+pub(crate) fn txn_response(header: pb::ResponseHeader, result: TxnResponse) -> pb::TxnResponse {
+    let newest = header.revision;
+    let current = newest - i64::from(result.responses.iter().any(changed_keys));
+    TxnRevisionTracker { current, newest }.txn(header, result)
+}
+
+/// Tracks the current revision while a transaction's responses are converted. A transaction creates at most one
+/// revision, with its first change.
+struct TxnRevisionTracker {
+    /// Revision that the next operation sees.
+    current: i64,
+    /// Revision after the transaction.
+    newest: i64,
+}
+
+impl TxnRevisionTracker {
+    fn txn(&mut self, header: pb::ResponseHeader, result: TxnResponse) -> pb::TxnResponse {
+        let TxnResponse {
+            succeeded,
+            responses,
+        } = result;
+        let converted = |response| pb::ResponseOp {
+            response: Some(self.op(response)),
+        };
+        pb::TxnResponse {
+            header: Some(header),
+            succeeded,
+            responses: responses.into_iter().map(converted).collect(),
+        }
+    }
+
+    fn op(&mut self, response: TxnOpResponse) -> pb::response_op::Response {
+        use pb::response_op::Response;
+        if let TxnOpResponse::Txn(result) = response {
+            return Response::ResponseTxn(self.txn(pb::ResponseHeader::default(), result));
+        }
+        if changed_keys(&response) {
+            self.current = self.newest;
+        }
+        let header = pb::ResponseHeader {
+            revision: self.current,
+            ..Default::default()
+        };
+        match response {
+            TxnOpResponse::Range(found) => Response::ResponseRange(range_response(header, found)),
+            TxnOpResponse::Put(prev_kv) => Response::ResponsePut(put_response(header, prev_kv)),
+            TxnOpResponse::DeleteRange(deleted) => {
+                Response::ResponseDeleteRange(delete_range_response(header, deleted))
+            }
+            TxnOpResponse::Txn(_) => unreachable!("answered above"),
+        }
+    }
+}
+
+/// Whether the operation with this response changed any key.
+fn changed_keys(response: &TxnOpResponse) -> bool {
+    match response {
+        TxnOpResponse::Range(_) => false,
+        TxnOpResponse::Put(_) => true,
+        TxnOpResponse::DeleteRange(deleted) => deleted.deleted > 0,
+        TxnOpResponse::Txn(result) => result.responses.iter().any(changed_keys),
+    }
+}
+
+/// Converts a key-value pair to protobuf.
+pub(crate) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
+    let KeyValue {
+        key,
+        value,
+        create_revision,
+        mod_revision,
+        version,
+        lease,
+    } = kv;
+    mvccpb::KeyValue {
+        key,
+        create_revision,
+        mod_revision,
+        version,
+        value,
+        lease,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pb::response_op::Response;
+
+    fn deleted(deleted: i64) -> TxnOpResponse {
+        TxnOpResponse::DeleteRange(DeleteResult {
+            deleted,
+            prev_kvs: vec![],
+        })
+    }
+
+    fn nested(responses: Vec<TxnOpResponse>) -> TxnOpResponse {
+        TxnOpResponse::Txn(TxnResponse {
+            succeeded: true,
+            responses,
+        })
+    }
+
+    /// Returns the header revisions of the responses inside a transaction, depth first. A nested transaction's own
+    /// revision comes before those of its operations.
+    fn revisions(converted: pb::TxnResponse) -> Vec<i64> {
+        let mut found = Vec::new();
+        for response in converted.responses {
+            let (header, inner) = match response.response.unwrap() {
+                Response::ResponseRange(converted) => (converted.header, None),
+                Response::ResponsePut(converted) => (converted.header, None),
+                Response::ResponseDeleteRange(converted) => (converted.header, None),
+                Response::ResponseTxn(converted) => (converted.header, Some(converted)),
+            };
+            let header = header.unwrap();
+            assert_eq!(
+                (header.cluster_id, header.member_id, header.raft_term),
+                (0, 0, 0)
+            );
+            found.push(header.revision);
+            found.extend(inner.into_iter().flat_map(revisions));
+        }
+        found
+    }
+
+    #[track_caller]
+    fn check(responses: Vec<TxnOpResponse>, expected: &[i64]) {
+        let header = pb::ResponseHeader {
+            cluster_id: 1,
+            member_id: 2,
+            revision: 7,
+            raft_term: 3,
+        };
+        let result = TxnResponse {
+            succeeded: true,
+            responses,
+        };
+        let converted = txn_response(header, result);
+        assert_eq!(converted.header, Some(header));
+        assert_eq!(revisions(converted), expected);
+    }
+
+    #[test]
+    fn txn_op_header_revision_advances_at_the_first_change() {
+        let read = || TxnOpResponse::Range(RangeResult::default());
+        let put = || TxnOpResponse::Put(None);
+        check(vec![], &[]);
+        check(vec![read(), deleted(0), read()], &[7, 7, 7]);
+        check(vec![deleted(0), put(), read()], &[6, 7, 7]);
+        check(vec![read(), deleted(2), deleted(0)], &[6, 7, 7]);
+        check(
+            vec![read(), nested(vec![read(), put()]), read()],
+            &[6, 0, 6, 7, 7],
+        );
+        check(vec![nested(vec![]), nested(vec![read()])], &[0, 0, 7]);
+    }
+}

@@ -1,0 +1,79 @@
+//! Validates every page of Gatehouse's snapshots with `bbolt check` (Go module `go.etcd.io/bbolt/cmd/bbolt`). If the
+//! tool is not installed, the test prints a notice and passes.
+
+use crate::client::{Client, block_on};
+use crate::etcdctl::Etcdctl;
+use crate::harness::{Cluster, run_to_exit, scratch_dir};
+use crate::rng::Rng;
+use gatehouse::pb::etcdserverpb as pb;
+use std::process::Command;
+
+/// Number of single-member clusters that are filled with random data, each from its own seed.
+const MEMBERS: u64 = 5;
+/// Number of snapshots taken of each member.
+const SNAPSHOTS: usize = 10;
+
+/// Size of a large key and value together, in bytes: the request size limit minus space for the rest of the request.
+const LARGE: usize = 1_572_864 - 200;
+
+/// Applies a random batch of puts, sometimes followed by a lease grant and a delete, and sometimes by a compaction.
+async fn apply_random_changes(client: &Client, rng: &mut Rng) {
+    let mut revision = 0;
+    for _ in 0..rng.below(300) {
+        let length = [1, 8, 40, 1000][rng.below(4)];
+        let key = format!("{:0length$}", rng.below(400));
+        let value = match rng.below(200) {
+            0 => LARGE - length,
+            1..20 => rng.below(20_000),
+            _ => rng.below(200),
+        };
+        let put = pb::PutRequest {
+            key: key.into(),
+            value: vec![b'v'; value].into(),
+            ..Default::default()
+        };
+        revision = client.put(put).await.unwrap().header.unwrap().revision;
+    }
+    if rng.below(3) == 0 {
+        let lease = pb::LeaseGrantRequest { id: 0, ttl: 1000 };
+        client.lease_grant(lease).await.unwrap();
+        let deleted = pb::DeleteRangeRequest {
+            key: "0".into(),
+            range_end: format!("{}", rng.below(10)).into(),
+            ..Default::default()
+        };
+        client.delete_range(deleted).await.unwrap();
+    }
+    if rng.below(3) == 0 && revision > 0 {
+        let compaction = pb::CompactionRequest {
+            revision,
+            physical: true,
+        };
+        client.compact(compaction).await.unwrap();
+    }
+}
+
+#[test]
+fn snapshots_pass_bbolt_check() {
+    if Command::new("bbolt").arg("version").output().is_err() {
+        eprintln!("bbolt is not installed: it does not look at snapshots");
+        return;
+    }
+    let directory = scratch_dir();
+    let file = directory.path().join("snapshot.db");
+    for seed in 0..MEMBERS {
+        let mut rng = Rng::new(seed);
+        let member = Cluster::start_in_memory(&[]);
+        let client = Client::anonymous(&member.addresses());
+        let ctl = Etcdctl::anonymous(&member.addresses());
+        for _ in 0..SNAPSHOTS {
+            let saved = ctl.run(&format!("snapshot save {}", file.display()));
+            assert_eq!(saved.code, 0, "{saved:?}");
+            let mut check = Command::new("bbolt");
+            check.arg("check").arg(&file);
+            let checked = run_to_exit(check);
+            assert!(checked.status.success(), "{checked:?}");
+            block_on(apply_random_changes(&client, &mut rng));
+        }
+    }
+}

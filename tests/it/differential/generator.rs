@@ -1,0 +1,215 @@
+//! Generates a sequence of calls from a seed. The same seed and the same responses yield the same calls.
+//!
+//! The generator uses the responses to track passwords, grants, revisions and whether auth is enabled, so that most
+//! calls succeed.
+
+use super::administration::permission;
+use super::data;
+use super::request::{NormalisedResponse, Request};
+use super::step::{Caller, Step};
+use crate::rng::Rng;
+use gatehouse::pb::etcdserverpb as pb;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Users that are added at the start of a run, in addition to root.
+pub(super) const FIRST_USERS: [&str; 4] = ["alice", "bob", "carol", "dave"];
+pub(super) const FIRST_ROLES: [&str; 3] = ["reader", "writer", "wide"];
+const FIRST_GRANTS: [(&str, i32, &str, &str); 3] = [
+    ("reader", 0, "a", "\0"),
+    ("writer", 1, "a", "c"),
+    ("wide", 2, "\0", "\0"),
+];
+pub(super) const PASSWORDS: [&str; 4] = ["one", "two", "with:colon", "ünïcode"];
+
+/// Generator of the random calls for one seed.
+pub(super) struct CallGenerator {
+    pub(super) rng: Rng,
+    /// Calls that are sent before any further random call.
+    pub(super) queue: VecDeque<Step>,
+    /// Current password of each user that has one.
+    pub(super) passwords: BTreeMap<String, String>,
+    auth_on: bool,
+    /// Revoke requests for the permissions granted so far. Some of these permissions may already be gone.
+    pub(super) granted: Vec<pb::AuthRoleRevokePermissionRequest>,
+    /// Latest revision and compaction revision seen in successful calls.
+    revisions: data::RevisionBounds,
+}
+
+impl CallGenerator {
+    pub(super) fn new(seed: u64) -> CallGenerator {
+        let mut generator = CallGenerator {
+            rng: Rng::new(seed),
+            queue: VecDeque::new(),
+            passwords: BTreeMap::new(),
+            auth_on: false,
+            granted: Vec::new(),
+            revisions: data::RevisionBounds::default(),
+        };
+        generator.queue_setup();
+        generator
+    }
+
+    /// Returns the next queued call, or generates a random one.
+    pub(super) fn next(&mut self) -> Step {
+        if let Some(step) = self.queue.pop_front() {
+            return step;
+        }
+        if !self.auth_on && self.rng.chance(15) {
+            self.queue_auth_enable();
+        }
+        match self.rng.below(100) {
+            0..72 => {
+                let caller = self.caller(30);
+                let request = data::random_request(&mut self.rng, self.revisions);
+                Step { caller, request }
+            }
+            72..92 => self.administration(),
+            92..98 => self.login(),
+            _ => self.disruptive_step(),
+        }
+    }
+
+    /// Updates the generator's state after a call that succeeded on both servers.
+    pub(super) fn record_success(&mut self, step: &Step, response: &NormalisedResponse) {
+        if let Some(revision) = response.revision() {
+            self.revisions.revision = self.revisions.revision.max(revision);
+        }
+        match &step.request {
+            Request::AuthEnable(_) => {
+                self.auth_on = true;
+                self.queue_login("root");
+                for user in FIRST_USERS {
+                    self.queue_login(user);
+                }
+            }
+            Request::AuthDisable(_) => self.auth_on = false,
+            Request::UserAdd(add) if add.options.is_some_and(|options| options.no_password) => {}
+            Request::UserAdd(add) => {
+                self.passwords
+                    .insert(add.name.clone(), add.password.clone());
+            }
+            Request::UserChangePassword(change) => {
+                if let Some(password) = self.passwords.get_mut(&change.name) {
+                    password.clone_from(&change.password);
+                    self.queue_login(&change.name);
+                }
+            }
+            Request::UserDelete(delete) => {
+                self.passwords.remove(&delete.name);
+            }
+            // Follow the grant with a RoleGet, so that its effect is compared too.
+            Request::RoleGrantPermission(grant) => {
+                let role = grant.name.clone();
+                if let Some(perm) = grant.perm.clone() {
+                    self.granted.push(pb::AuthRoleRevokePermissionRequest {
+                        role: role.clone(),
+                        key: perm.key,
+                        range_end: perm.range_end,
+                    });
+                }
+                self.queue_first(pb::AuthRoleGetRequest { role });
+            }
+            Request::Compact(compact) => self.revisions.compacted = compact.revision,
+            _ => {}
+        }
+    }
+
+    /// Queues the calls that create the initial users, roles and keys, and then enable auth.
+    fn queue_setup(&mut self) {
+        for user in FIRST_USERS {
+            self.queue_user_add(user);
+        }
+        for (role, kind, key, range_end) in FIRST_GRANTS {
+            self.queue(pb::AuthRoleAddRequest { name: role.into() });
+            self.queue(permission(role, kind, key.into(), range_end.into()));
+            let grant = self.grant(role);
+            self.queue(grant);
+        }
+        for (user, role) in [
+            ("alice", "reader"),
+            ("alice", "writer"),
+            ("bob", "wide"),
+            ("carol", "writer"),
+        ] {
+            self.queue(pb::AuthUserGrantRoleRequest {
+                user: user.into(),
+                role: role.into(),
+            });
+        }
+        for _ in 0..8 {
+            let put = data::put(&mut self.rng);
+            self.queue(put);
+        }
+        self.queue_auth_enable();
+    }
+
+    fn queue_auth_enable(&mut self) {
+        self.queue_user_add("root");
+        self.queue(pb::AuthUserGrantRoleRequest {
+            user: "root".into(),
+            role: "root".into(),
+        });
+        self.queue(pb::AuthEnableRequest {});
+    }
+
+    fn queue(&mut self, request: impl Into<Request>) {
+        self.queue.push_back(Step {
+            caller: Caller::Anonymous,
+            request: request.into(),
+        });
+    }
+
+    fn queue_user_add(&mut self, user: &str) {
+        let password = self.rng.pick(&PASSWORDS);
+        self.queue(pb::AuthUserAddRequest {
+            name: user.into(),
+            password: password.into(),
+            ..Default::default()
+        });
+    }
+
+    fn queue_first(&mut self, request: impl Into<Request>) {
+        self.queue.push_front(Step {
+            caller: Caller::Administrator,
+            request: request.into(),
+        });
+    }
+
+    fn queue_login(&mut self, user: &str) {
+        let Some(password) = self.passwords.get(user).cloned() else {
+            return;
+        };
+        self.queue(pb::AuthenticateRequest {
+            name: user.into(),
+            password,
+        });
+    }
+
+    /// Picks a random caller, which is root with a probability of `percent` per cent.
+    pub(super) fn caller(&mut self, percent: usize) -> Caller {
+        if self.rng.chance(percent) {
+            return Caller::User("root".into());
+        }
+        match self.rng.below(20) {
+            0..7 => Caller::User("alice".into()),
+            7..12 => Caller::User("bob".into()),
+            12..15 => Caller::User("carol".into()),
+            15 => Caller::User("dave".into()),
+            16 => Caller::Anonymous,
+            17 => Caller::PreviousLogin(self.rng.pick(&["root", "alice", "bob"]).into()),
+            _ => Caller::LiteralToken(
+                self.rng
+                    .pick(&[
+                        "",
+                        "garbage",
+                        "a.b",
+                        "aaaaaaaaaaaaaaaa.1",
+                        "aaaaaaaaaaaaaaaa.1.1",
+                        ".1",
+                        "1.",
+                    ])
+                    .into(),
+            ),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Tests of leases and watches through Debian's `etcdctl`, on clusters of one and three members.
+
+use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::harness::{Cluster, eventually};
+use std::time::Duration;
+
+/// Exit code of `etcdctl lease timetolive` and `etcdctl lease list` for any error.
+const BAD_CONNECTION: i32 = 2;
+
+/// Exit code of `etcdctl watch` when the server cancels the watch.
+const INTERRUPTED: i32 = 5;
+
+const DENIED: &str = "etcdserver: permission denied";
+
+/// Grants a lease and returns its id, parsed from `lease ID granted with TTL(…)`.
+#[track_caller]
+fn grant(ctl: &Etcdctl, ttl: u32) -> String {
+    let output = ctl.run(&format!("lease grant {ttl}"));
+    let words: Vec<&str> = output.stdout.split(' ').collect();
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    assert_eq!(words[2..].join(" "), format!("granted with TTL({ttl}s)\n"));
+    words[1].to_owned()
+}
+
+fn check_lease_lifecycle(members: usize) {
+    let cluster = Cluster::start(members, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    let lease = grant(&root, 60);
+    root.run("lease list")
+        .assert_stdout(&format!("found 1 leases\n{lease}\n"));
+    root.run(&format!("put --lease={lease} foo bar"))
+        .assert_stdout("OK\n");
+    root.run(&format!("put --lease={lease} other bar"))
+        .assert_stdout("OK\n");
+    root.run(&format!("lease keep-alive --once {lease}"))
+        .assert_stdout(&format!("lease {lease} keepalived with TTL(60)\n"));
+    let left = root.run(&format!("lease timetolive {lease} --keys")).stdout;
+    let (granted, keys) = left.split_once(", remaining(").unwrap();
+    assert_eq!(granted, format!("lease {lease} granted with TTL(60s)"));
+    assert!(keys.ends_with("s), attached keys([foo other])\n"), "{keys}");
+    // Alice may read only one of the lease's two keys, and may write neither.
+    for line in [
+        format!("lease timetolive {lease} --keys"),
+        "lease list".to_owned(),
+    ] {
+        alice.run(&line).assert_error(BAD_CONNECTION, DENIED);
+    }
+    let revoke = format!("lease revoke {lease}");
+    let failed = |why: &str| format!("failed to revoke lease ({why})");
+    alice.run(&revoke).assert_error(1, &failed(DENIED));
+    root.run(&revoke)
+        .assert_stdout(&format!("lease {lease} revoked\n"));
+    root.run("get --prefix o").assert_stdout("");
+    alice.run("get foo").assert_stdout("");
+    root.run(&format!("lease timetolive {lease}"))
+        .assert_stdout(&format!("lease {lease} already expired\n"));
+    let unknown = "etcdserver: requested lease not found";
+    root.run(&revoke).assert_error(1, &failed(unknown));
+    root.run(&format!("put --lease={lease} foo bar"))
+        .assert_error(1, unknown);
+    let short = grant(&root, 2);
+    root.run(&format!("put --lease={short} foo bar"))
+        .assert_stdout("OK\n");
+    std::thread::sleep(Duration::from_millis(3_500));
+    root.run("get foo").assert_stdout("");
+    root.run("lease list").assert_stdout("found 0 leases\n");
+}
+
+#[test]
+fn lease_is_granted_renewed_revoked_and_expires_on_one_member() {
+    check_lease_lifecycle(1);
+}
+
+#[test]
+fn lease_is_granted_renewed_revoked_and_expires_on_three_members() {
+    check_lease_lifecycle(3);
+}
+
+fn check_watch_lifecycle(members: usize) {
+    let cluster = Cluster::start(members, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    root.run("put foo 1").assert_stdout("OK\n");
+    let mut watch = alice.run_in_background("watch --prev-kv --rev=2 foo fop");
+    watch.assert_next_output("PUT\nfoo\n1\n");
+    root.run("put foo 2").assert_stdout("OK\n");
+    watch.assert_next_output("PUT\nfoo\n1\nfoo\n2\n");
+    root.run("put other 2").assert_stdout("OK\n");
+    root.run("del foo").assert_stdout("1\n");
+    watch.assert_next_output("DELETE\nfoo\n2\nfoo\n\n");
+    root.run("user revoke-role alice reader")
+        .assert_stdout("Role reader is revoked from user alice\n");
+    root.run("put foo 3").assert_stdout("OK\n");
+    let ended = watch.wait_for_exit();
+    assert_eq!((ended.code, ended.stdout.as_str()), (INTERRUPTED, ""));
+    // This version of `etcdctl` does not print the cancel reason. `api/tests/watches.rs` checks it.
+    assert_eq!(ended.stderr, "Error: watch is canceled by the server\n");
+    let denied = alice.run("watch foo");
+    assert_eq!((denied.code, denied.stdout.as_str()), (INTERRUPTED, ""));
+    assert!(denied.stderr.contains(DENIED), "{denied:?}");
+}
+
+#[test]
+fn watch_delivers_events_until_permission_is_revoked_on_one_member() {
+    check_watch_lifecycle(1);
+}
+
+#[test]
+fn watch_delivers_events_until_permission_is_revoked_on_three_members() {
+    check_watch_lifecycle(3);
+}
+
+#[test]
+fn watch_survives_auth_disable_and_member_restart() {
+    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    root.run("put foo 1").assert_stdout("OK\n");
+    let mut watch = alice.run_in_background("watch --rev=2 foo");
+    watch.assert_next_output("PUT\nfoo\n1\n");
+    root.run("auth disable")
+        .assert_stdout("Authentication Disabled\n");
+    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    anonymous.run("put foo 2").assert_stdout("OK\n");
+    watch.assert_next_output("PUT\nfoo\n2\n");
+    assert!(cluster.members[0].terminate().success());
+    cluster.members[0].start();
+    cluster.members[0].wait_until_ready(2);
+    anonymous.run("put foo 3").assert_stdout("OK\n");
+    watch.assert_next_output("PUT\nfoo\n3\n");
+}
+
+#[test]
+fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
+    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    let copy = Cluster::start(1, &[]);
+    let target = Etcdctl::anonymous(&copy.addresses());
+    root.run("put other secret").assert_stdout("OK\n");
+    root.run("put foo 1").assert_stdout("OK\n");
+    let _mirror =
+        alice.run_in_background(&format!("make-mirror --prefix foo {}", copy.addresses()));
+    for value in [1, 2] {
+        root.run(&format!("put foo {value}")).assert_stdout("OK\n");
+        let copied = format!("foo\n{value}\n");
+        eventually("a copy", || {
+            (target.run("get --from-key a").stdout == copied).then_some(())
+        });
+    }
+}
+
+#[test]
+fn watch_from_compacted_revision_is_cancelled() {
+    let cluster = Cluster::start(1, &[]);
+    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    for value in 1..5 {
+        anonymous
+            .run(&format!("put foo {value}"))
+            .assert_stdout("OK\n");
+    }
+    anonymous
+        .run("compact 4")
+        .assert_stdout("compacted revision 4\n");
+    let ended = anonymous.run("watch --rev=2 foo");
+    assert_eq!(ended.code, INTERRUPTED);
+    let text = "watch was canceled (etcdserver: mvcc: required revision has been compacted)";
+    assert!(ended.stderr.contains(text), "{}", ended.stderr);
+    anonymous
+        .run_in_background("watch --rev=4 foo")
+        .assert_next_output("PUT\nfoo\n3\nPUT\nfoo\n4\n");
+}

@@ -1,0 +1,98 @@
+//! Tests of simple token expiry on the real clock.
+
+use crate::client::{Client, block_on, grpc_error};
+use crate::etcdctl::set_up_auth;
+use crate::harness::{Cluster, WAIT_TIMEOUT};
+use std::time::{Duration, Instant};
+
+const TTL: Duration = Duration::from_secs(1);
+
+/// Maximum number of attempts before the test concludes that the machine is too slow.
+const ATTEMPTS_MAX: u32 = 10;
+
+const FLAGS: [&str; 3] = [
+    "--bcrypt-cost=4",
+    "--auth-token-ttl=1",
+    "--heartbeat-interval=50",
+];
+
+/// Uses the token every tenth of its TTL for the given duration, on each member in turn.
+///
+/// Returns `false` if a loaded machine stalled the test for nearly a whole TTL, which makes the attempt inconclusive.
+async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
+    let (start, mut last) = (Instant::now(), Instant::now());
+    for client in clients.iter().cycle() {
+        if start.elapsed() >= duration {
+            break;
+        }
+        let response = client.get("foo").await;
+        if last.elapsed() >= TTL * 4 / 5 {
+            return false;
+        }
+        response.expect("a token in use lives");
+        last = Instant::now();
+        tokio::time::sleep(TTL / 10).await;
+    }
+    true
+}
+
+/// Sends a read after every `pause` until the token is rejected, and returns the elapsed time.
+async fn wait_for_expiry(client: &Client, pause: Duration) -> Duration {
+    let start = Instant::now();
+    loop {
+        tokio::time::sleep(pause).await;
+        match grpc_error(client.get("foo").await) {
+            None => assert!(
+                start.elapsed() < WAIT_TIMEOUT,
+                "an idle token lives for ever"
+            ),
+            Some(error) => {
+                assert_eq!(error, (16, "etcdserver: invalid auth token".to_owned()));
+                return start.elapsed();
+            }
+        }
+    }
+}
+
+#[test]
+fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
+    let mut cluster = Cluster::start(3, &FLAGS);
+    set_up_auth(&cluster.addresses());
+    let anonymous: Vec<Client> = (cluster.members.iter())
+        .map(|member| Client::anonymous(&member.address()))
+        .collect();
+    block_on(async {
+        for _ in 0..ATTEMPTS_MAX {
+            let token = anonymous[0].login("alice", "alicepw").await.unwrap();
+            let alice: Vec<Client> = (anonymous.iter())
+                .map(|client| client.with_token("token", &token))
+                .collect();
+            if keep_token_in_use(3 * TTL, &alice).await {
+                // Each read refreshes the token, so the reads must be more than one TTL apart.
+                assert!(wait_for_expiry(&alice[1], 2 * TTL).await >= TTL);
+                return;
+            }
+        }
+        panic!("this machine never ran us for three lifetimes without a stop");
+    });
+    for member in &mut cluster.members {
+        assert!(member.terminate().success());
+    }
+}
+
+#[test]
+fn token_survives_restart_and_still_expires() {
+    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4", "--auth-token-ttl=3"]);
+    set_up_auth(&cluster.addresses());
+    let address = cluster.members[0].address();
+    let token = block_on(Client::anonymous(&address).login("alice", "alicepw")).unwrap();
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    cluster.members[0].wait_until_ready(2);
+    block_on(async {
+        // A new leader resets the TTL of every token.
+        let alice = Client::anonymous(&address).with_token("token", &token);
+        assert_eq!(alice.get("foo").await.unwrap(), None);
+        wait_for_expiry(&alice, Duration::from_secs(6)).await;
+    });
+}
