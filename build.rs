@@ -14,7 +14,7 @@ fn main() {
     let is_set = |variable: &str| env::var_os(variable).is_some();
     let madsim = is_set("CARGO_CFG_MADSIM");
     if madsim && is_set("CARGO_CFG_REAL") {
-        println!("cargo::error=`--cfg madsim` and `--cfg real` exclude each other");
+        println!("cargo::error=`--cfg madsim` and `--cfg real` cannot be used together");
     }
     let is_optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let is_real = is_set("CARGO_FEATURE_REAL") || is_optimised && is_set("GATEHOUSE_CHECKOUT");

@@ -75,12 +75,15 @@ impl PermissionFixture {
     fn check_all(&self) {
         for request in &self.requests {
             let result = self.state.permit_range(&self.caller, black_box(request));
-            assert!(result.is_ok(), "she holds that range");
+            assert!(result.is_ok(), "alice is granted every requested range");
         }
     }
 
     /// Returns the mean duration of one check, in nanoseconds.
-    #[expect(clippy::cast_precision_loss, reason = "a small number")]
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the count is small enough for an f64"
+    )]
     fn measure(&self) -> f64 {
         let start = Instant::now();
         self.check_all();
@@ -88,10 +91,7 @@ impl PermissionFixture {
     }
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> ExitCode {
     let fixtures = [FEW_RANGES, MANY_RANGES].map(PermissionFixture::new);
     let mut criterion = Criterion::default().configure_from_args();
@@ -109,8 +109,8 @@ fn main() -> ExitCode {
     }
     let ratio = many / few;
     println!(
-        "a check with {FEW_RANGES} ranges takes {few:.0} ns, one with {MANY_RANGES} {many:.0} ns: {ratio:.2} times as long, \
-         {RATIO_MAX} at most"
+        "one check takes {few:.0} ns with {FEW_RANGES} ranges and {many:.0} ns with {MANY_RANGES} ranges: ratio \
+         {ratio:.2} (at most {RATIO_MAX})"
     );
     if ratio > RATIO_MAX {
         return ExitCode::FAILURE;

@@ -361,7 +361,10 @@ mod tests {
         assert_ne!(one.id, Member::new("a", "10.0.0.2:2380", "token").id);
         assert_ne!(one.id, Member::new("a", "10.0.0.1:2380", "other").id);
         let several = Member::new("a", "10.0.0.1:2380,10.1.0.1:2380", "token");
-        assert_eq!(several.id, one.id, "the first address counts");
+        assert_eq!(
+            several.id, one.id,
+            "only the first address determines the id"
+        );
         assert_eq!(several.peer_addresses().nth(1), Some("10.1.0.1:2380"));
         // The value is pinned because later versions must derive the same id as the one stored on disk.
         assert_eq!(one.id, 0xcc13_2885_bf81_4f25);

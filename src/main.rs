@@ -15,8 +15,8 @@ fn main() -> std::process::ExitCode {
 #[cfg(simulated)]
 fn main() -> std::process::ExitCode {
     eprintln!(
-        "this is a simulation build; the real server is what `cargo serve -- --name NAME …` builds and runs, and what \
-         `cargo install --path .` installs"
+        "this is a simulation build and cannot serve; run the real server with `cargo serve -- --name NAME …`, or \
+         install it with `cargo install --path .`"
     );
     std::process::ExitCode::from(2)
 }

@@ -7,7 +7,7 @@ on:
   workflow_dispatch:
     inputs:
       minutes:
-        description: Minutes on each machine
+        description: Minutes of fuzzing per machine
         default: "60"
 
 permissions:

@@ -12,7 +12,9 @@ fn ticks(process: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     // The process name is in parentheses and may contain any character. User and system time are the 12th and 13th
     // field after it.
-    let (_, fields) = stat.rsplit_once(')').expect("Linux says so");
+    let (_, fields) = stat
+        .rsplit_once(')')
+        .expect("/proc/<pid>/stat has the process name in parentheses");
     let times = fields.split_whitespace().skip(11).take(2);
     times.map(|ticks| ticks.parse::<f64>().unwrap()).sum()
 }

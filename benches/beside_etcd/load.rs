@@ -177,7 +177,10 @@ pub(crate) fn print_comparison(calls: &[Call], servers: &[MeasuredCluster; 2], o
     servers
         .iter()
         .for_each(|server| enable_auth(&server.addresses));
-    let (members, other) = (servers[0].addresses.len(), format!("the same of {other}"));
+    let (members, other) = (
+        servers[0].addresses.len(),
+        format!("same columns for {other}"),
+    );
     println!(
         "{members} member(s), {:<12} {:>40} {other:>40}",
         "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'"

@@ -6,19 +6,25 @@
     expect(
         clippy::print_stdout,
         clippy::unwrap_used,
-        reason = "the figures are what this program is for, and without its servers it has none"
+        reason = "the benchmark prints its results, and cannot continue if a server fails"
     )
 )]
 
 #[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
-#[expect(dead_code, reason = "the tests need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod client;
 #[cfg(not(simulated))]
 mod compaction;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
-#[expect(dead_code, reason = "the tests need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod harness;
 #[cfg(not(simulated))]
 mod leases;

@@ -55,17 +55,26 @@ pub(crate) fn run() -> bool {
     let took = median(|cost| cost.seconds);
     println!("a snapshot of {size:.0} MB took {took:.1} s");
     println!(
-        "the slowest write of 100 waited {:.1} ms before, and {:.1} ms meanwhile",
+        "p99 write latency: {:.1} ms before the snapshot, {:.1} ms during it",
         median(|cost| cost.p99_latencies[0]) * 1e3,
         median(|cost| cost.p99_latencies[1]) * 1e3
     );
     let memory = median(|cost| cost.memory);
-    let memory_ok = check_below("megabytes that it cost the member", memory, MEMORY_MAX);
+    let memory_ok = check_below("memory growth of the member, in MB", memory, MEMORY_MAX);
     let p99_ratio = median(|cost| cost.p99_latencies[1] / cost.p99_latencies[0]);
-    let latency_ok = check_below("times the wait of before", p99_ratio, P99_RATIO_MAX);
+    let latency_ok = check_below(
+        "ratio of p99 write latency, during to before",
+        p99_ratio,
+        P99_RATIO_MAX,
+    );
     let [ours, etcdctl] = time_restores(cluster.directory(), &file);
-    println!("restoring it took {ours:.1} s, and etcdctl {etcdctl:.1} s");
-    check_below("times etcdctl's restore", ours / etcdctl, 1.0) && memory_ok && latency_ok
+    println!("restore took {ours:.1} s with gatehouse and {etcdctl:.1} s with etcdctl");
+    check_below(
+        "ratio of restore time, gatehouse to etcdctl",
+        ours / etcdctl,
+        1.0,
+    ) && memory_ok
+        && latency_ok
 }
 
 fn save(member: &Member, file: &Path) -> SnapshotCost {
@@ -99,7 +108,7 @@ fn save(member: &Member, file: &Path) -> SnapshotCost {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+#[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
 fn megabytes(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }

@@ -65,22 +65,30 @@ pub(crate) fn run() -> bool {
         "a member {MISSED_ENTRIES} entries behind caught up in {took:.1} s by a snapshot of {size:.0} MB"
     );
     println!(
-        "its memory: {memory:.0} MB at most; the leader's: {:.0} MB at most, {:.0} MB before",
+        "peak memory: {memory:.0} MB on the lagging member, {:.0} MB on the leader ({:.0} MB before the catch-up)",
         megabytes(up_to_date.memory_bytes("VmHWM")),
         megabytes(leaders_memory)
     );
     println!(
-        "the slowest write of 100 waited {:.1} ms before, and {:.1} ms meanwhile",
+        "p99 write latency: {:.1} ms before the catch-up, {:.1} ms during it",
         before * 1e3,
         during * 1e3
     );
     let log = lagging.log();
     assert!(
         log.contains("installed a snapshot"),
-        "it got the log:\n{log}"
+        "the member caught up without installing a snapshot:\n{log}"
     );
-    let memory_ok = check_below("its memory, times the snapshot", memory / size, MEMORY_MAX);
-    check_below("times the wait of before", during / before, P99_RATIO_MAX) && memory_ok
+    let memory_ok = check_below(
+        "ratio of the lagging member's peak memory to the snapshot size",
+        memory / size,
+        MEMORY_MAX,
+    );
+    check_below(
+        "ratio of p99 write latency, during to before",
+        during / before,
+        P99_RATIO_MAX,
+    ) && memory_ok
 }
 
 /// Borrows two different members, the first one mutably.

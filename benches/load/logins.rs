@@ -44,14 +44,18 @@ pub(crate) fn run() -> bool {
     // Measure again and average, because the machine's speed may have changed in the meantime.
     let verify_seconds = f64::midpoint(before, seconds_per_bcrypt_verify());
     let cores = std::thread::available_parallelism().unwrap().get();
-    #[expect(clippy::cast_precision_loss, reason = "small numbers")]
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the core count is small enough for an f64"
+    )]
     let max_rate = cores as f64 / verify_seconds;
     println!(
-        "logins a second of {CLIENTS} clients at cost {BCRYPT_COST}: {rate:.1}; {cores} cores compare {max_rate:.1}"
+        "logins per second with {CLIENTS} clients at bcrypt cost {BCRYPT_COST}: {rate:.1}; limit of {cores} cores: \
+         {max_rate:.1}"
     );
     let ms = |time: Duration| time.as_secs_f64() * 1_000.0;
     println!(
-        "p99 of one client's puts: {:.2} ms, and {:.2} ms while others log in",
+        "p99 put latency of one client: {:.2} ms without logins, {:.2} ms during logins",
         ms(idle),
         ms(busy)
     );
@@ -66,7 +70,9 @@ pub(crate) fn run() -> bool {
     } else {
         ""
     };
-    println!("times the p99 of puts: {ratio:.1} (at most {P99_RATIO_MAX}){verdict}");
+    println!(
+        "ratio of p99 put latency, with to without logins: {ratio:.1} (at most {P99_RATIO_MAX}){verdict}"
+    );
     rate_ok && ratio <= P99_RATIO_MAX
 }
 

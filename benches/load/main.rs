@@ -6,16 +6,22 @@
     expect(
         clippy::unwrap_used,
         clippy::print_stdout,
-        reason = "a measurement stops at what it does not expect, and its figures are what it is for"
+        reason = "the benchmark prints its results, and stops at any unexpected error"
     )
 )]
 
 #[cfg(not(simulated))]
-#[expect(dead_code, reason = "the stories of `tests/it` need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the tests in `tests/it` use all of this module"
+)]
 #[path = "../../tests/it/client.rs"]
 mod client;
 #[cfg(not(simulated))]
-#[expect(dead_code, reason = "the stories of `tests/it` need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the tests in `tests/it` use all of this module"
+)]
 #[path = "../../tests/it/harness.rs"]
 mod harness;
 
@@ -56,7 +62,7 @@ type Benchmark = fn() -> bool;
 
 #[cfg(simulated)]
 fn main() -> ExitCode {
-    eprintln!("this measures the real server: cargo bench-real --bench load");
+    eprintln!("this benchmark needs the real build: run `cargo bench-real --bench load`");
     ExitCode::from(2)
 }
 

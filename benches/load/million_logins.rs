@@ -46,7 +46,7 @@ pub(crate) fn run() -> bool {
             let p99 =
                 p99_put_latency_during(root.clone(), log_in(&connections, BATCH_LOGINS)).await;
             println!(
-                "after {} more: {:.0} MiB; {:.0} logins a second, p99 of the puts {:.2} ms",
+                "after {} more logins: {:.0} MiB, {:.0} logins per second, p99 put latency {:.2} ms",
                 batch * BATCH_LOGINS,
                 mebibytes(member),
                 BATCH_LOGINS as f64 / start.elapsed().as_secs_f64(),
@@ -56,15 +56,19 @@ pub(crate) fn run() -> bool {
         }
         (mebibytes(member) - before, latencies[9] / latencies[0])
     });
-    let memory_ok = check_below("MiB that a million logins leave", grown, GROWTH_MAX);
+    let memory_ok = check_below(
+        "memory growth after a million logins, in MiB",
+        grown,
+        GROWTH_MAX,
+    );
     check_below(
-        "times the p99 of the first tenth's puts",
+        "ratio of p99 put latency, last batch to first",
         p99_ratio,
         P99_RATIO_MAX,
     ) && memory_ok
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a figure to read")]
+#[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
 fn mebibytes(member: &Member) -> f64 {
     member.memory_bytes("VmRSS") as f64 / f64::from(1 << 20)
 }

@@ -35,7 +35,7 @@ pub(crate) fn run() -> bool {
     let plain = SyncCountingMember::start(Duration::ZERO);
     let [one, few, many] = [1, FEW_CLIENTS, CLIENTS].map(|clients| measure_puts(&plain, clients));
     println!(
-        "puts a second: {:.0} of one client, {:.0} of {FEW_CLIENTS}, {:.0} of {CLIENTS}, which share a sync by {:.1}",
+        "puts per second: {:.0} with 1 client, {:.0} with {FEW_CLIENTS}, {:.0} with {CLIENTS} ({:.1} puts per sync)",
         one.rate, few.rate, many.rate, many.puts_per_sync
     );
     drop(plain);
@@ -43,16 +43,19 @@ pub(crate) fn run() -> bool {
     let (one, many) = (measure_puts(&slow, 1), measure_puts(&slow, CLIENTS));
     let ms = SLOW_SYNC.as_millis();
     println!(
-        "puts a second, a sync taking {ms} ms: {:.0} of one client, {:.0} of {CLIENTS}",
+        "puts per second with {ms} ms syncs: {:.0} with 1 client, {:.0} with {CLIENTS}",
         one.rate, many.rate
     );
-    let label = format!("puts per sync of {CLIENTS} clients, a sync taking {ms} ms");
+    let label = format!("puts per sync with {CLIENTS} clients and {ms} ms syncs");
     let batching_ok = check_at_least(&label, many.puts_per_sync, PUTS_PER_SYNC_MIN);
-    let label = format!("times the puts of one client that {CLIENTS} get done");
+    let label = format!("ratio of put rate, {CLIENTS} clients to 1 client");
     check_at_least(&label, many.rate / one.rate, SPEEDUP_MIN) && batching_ok
 }
 
-#[expect(clippy::cast_precision_loss, reason = "small numbers")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "the counts are small enough for an f64"
+)]
 fn measure_puts(member: &SyncCountingMember, clients: usize) -> PutThroughput {
     let address = member.cluster.addresses();
     let syncs = member.syncs();

@@ -46,7 +46,7 @@ pub(crate) fn run() -> bool {
         (start.elapsed().as_secs_f64(), complete)
     });
     println!(
-        "{complete} of {WATCHERS} watchers of one key heard each of {CHANGES} changes, in {took:.2} s"
+        "{complete} of {WATCHERS} watchers of one key received all {CHANGES} changes, in {took:.2} s"
     );
     complete == WATCHERS
 }

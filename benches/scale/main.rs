@@ -7,21 +7,30 @@
     expect(
         clippy::print_stdout,
         clippy::unwrap_used,
-        reason = "the figures are what this program is for, and without its servers it has none"
+        reason = "the benchmark prints its results, and cannot continue if a server fails"
     )
 )]
 
 #[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod client;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/etcd.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod etcd;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod harness;
 /// Paged reads, counts and memory use with many keys.
 #[cfg(not(simulated))]

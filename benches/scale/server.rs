@@ -62,7 +62,7 @@ impl Server {
             }
             Server::Etcd(etcd) => etcd.restart(),
         };
-        eventually("an answer", || {
+        eventually("a response", || {
             crate::client::block_on(self.client().get("any")).ok()
         });
         start.elapsed()

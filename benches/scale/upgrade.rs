@@ -15,7 +15,7 @@ const STORES: [(usize, usize); 2] = [(1_000_000, 8), (200_000, 2 << 10)];
 
 pub(crate) fn measure() {
     let Some(earlier) = std::env::var_os("GATEHOUSE_EARLIER") else {
-        println!("upgrade: left out, because GATEHOUSE_EARLIER names no earlier program");
+        println!("upgrade: skipped, because GATEHOUSE_EARLIER is not set to an earlier executable");
         return;
     };
     println!(
@@ -34,7 +34,11 @@ pub(crate) fn measure() {
         member(&mut server).terminate();
         let before = start(&mut server, &earlier);
         let [first, next] = [(); 2].map(|()| server.restart().as_secs_f64());
-        assert_eq!(block_on(content(&server)), written, "the store is whole");
+        assert_eq!(
+            block_on(content(&server)),
+            written,
+            "the upgrade must not change the store's content"
+        );
         println!("{keys:>9} {bytes:>12} {before:>12.2} {first:>14.2} {next:>14.2}");
     }
 }
@@ -52,7 +56,7 @@ fn start(server: &mut Server, program: &OsStr) -> f64 {
     command.args(member(server).command().get_args());
     let start = Instant::now();
     member(server).start_with(command);
-    eventually("an answer", || block_on(server.client().get("any")).ok());
+    eventually("a response", || block_on(server.client().get("any")).ok());
     start.elapsed().as_secs_f64()
 }
 

@@ -94,8 +94,9 @@ impl AdminClient {
                 self.collect_foreign_revisions((base + 1, newest), names, &mut foreign),
             )
             .await;
-            let timed_out =
-                |_| LiveError::Cluster("a watch did not tell what was written".to_owned());
+            let timed_out = |_| {
+                LiveError::Cluster("timed out watching for the writes of other clients".to_owned())
+            };
             watched.map_err(timed_out)??;
         }
         Ok(RevisionMap { base, foreign })
@@ -130,7 +131,7 @@ impl AdminClient {
                 .map_err(|status| LiveError::request_failed("watching all keys", &status))?;
             let response = response.ok_or_else(|| broken("the stream ended"))?;
             if response.canceled {
-                return Err(broken("what was written is compacted already"));
+                return Err(broken("the revisions have already been compacted"));
             }
             for event in response.events {
                 let Some(pair) = event.kv else { continue };

@@ -87,15 +87,18 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|_| "not a number of minutes")?;
     let duration = Duration::try_from_secs_f64(minutes * 60.0).ok();
     let duration = duration.filter(|duration| !duration.is_zero());
-    duration.ok_or_else(|| "not a time that can be waited for".to_owned())
+    duration.ok_or_else(|| "must be a positive, finite number of minutes".to_owned())
 }
 
 fn parse_fault_command(text: &str) -> Result<(String, String), String> {
-    let (fault, command) = text.split_once('=').ok_or("FAULT=COMMAND is expected")?;
+    let (fault, command) = text.split_once('=').ok_or("expected FAULT=COMMAND")?;
     let names = FAULT_KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
     let names: Vec<&str> = names.collect();
     if !names.contains(&fault) {
-        return Err(format!("\"{fault}\" is none of {}", names.join(", ")));
+        return Err(format!(
+            "unknown fault \"{fault}\"; expected one of {}",
+            names.join(", ")
+        ));
     }
     Ok((fault.to_owned(), command.to_owned()))
 }
@@ -118,10 +121,14 @@ impl Args {
         let password = match self.user.split_once(':') {
             Some((ROOT, password)) if !password.is_empty() => password.to_owned(),
             Some((ROOT, _)) | None => {
-                return Err(usage("--user: root:PASSWORD is expected".to_owned()));
+                return Err(usage("--user: expected root:PASSWORD".to_owned()));
             }
             // Do not echo the value: it may be a password.
-            Some(_) => return Err(usage("--user: only root may do what plans do".to_owned())),
+            Some(_) => {
+                return Err(usage(
+                    "--user: must be root, because plans manage users and roles".to_owned(),
+                ));
+            }
         };
         let uses_tls = self.cacert.is_some()
             || self
@@ -139,7 +146,7 @@ impl Args {
             let address = address_in(&url).filter(|_| url.starts_with("https://") == uses_tls);
             let address = address.ok_or_else(|| {
                 usage(format!(
-                    "--endpoints {}: http://HOST:PORT is expected, or https:// for all of them",
+                    "--endpoints {}: expected http://HOST:PORT, or https://HOST:PORT for all endpoints",
                     text.escape_debug()
                 ))
             })?;
@@ -153,7 +160,7 @@ impl Args {
     }
 
     fn tls(&self) -> Result<ClientTls, LiveError> {
-        let missing = || LiveError::Usage("--cacert is needed for https://".to_owned());
+        let missing = || LiveError::Usage("--cacert is required for https:// endpoints".to_owned());
         let authority = self.cacert.clone().ok_or_else(missing)?;
         let tls = match self.cert.clone().zip(self.key.clone()) {
             None => ClientTls::without_client_cert(authority),

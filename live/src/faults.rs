@@ -50,7 +50,7 @@ impl FaultCommands {
             let is_included = rng.chance(FAULT_PROBABILITY);
             let member = Chosen::Named(
                 *rng.pick(&[MemberRole::Any, MemberRole::Leader])
-                    .expect("not empty"),
+                    .expect("the list is not empty"),
             );
             if is_included && self.0.contains_key(kind) {
                 let kind = match kind {

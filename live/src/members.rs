@@ -193,8 +193,9 @@ impl AdminClient {
             match response.await {
                 Ok(response) => {
                     let token = response.into_inner().token.parse();
-                    let unusable =
-                        |_| LiveError::Cluster("its token is no header's value".to_owned());
+                    let unusable = |_| {
+                        LiveError::Cluster("the auth token is not a valid header value".to_owned())
+                    };
                     *locked(&self.token) = Some(token.map_err(unusable)?);
                     return Ok(true);
                 }
@@ -241,7 +242,10 @@ impl AdminClient {
         let start = Instant::now();
         let mut members = channels.iter().cycle();
         loop {
-            let channel = members.next().expect("there is a member").clone();
+            let channel = members
+                .next()
+                .expect("there is at least one member")
+                .clone();
             let response = with_deadline(REQUEST_TIMEOUT, message.clone(), |request| {
                 call(channel, with_token(request, self.token()))
             });

@@ -183,7 +183,7 @@ mod tests {
         };
         for key in ["\0", "a"] {
             let Op::Delete { key, range_end, .. } = names.add_prefixes(&everything(key)) else {
-                panic!("it stays what it is");
+                panic!("prefixing keeps the kind of operation");
             };
             assert!(names.has_key(key.as_bytes()) && range_end == "live/x/10");
             assert!(!names.has_key(range_end.as_bytes()) && *key < *range_end);
@@ -211,7 +211,7 @@ mod tests {
             grant: grant.clone(),
         };
         let Op::GrantPermission { role, grant: sent } = names.add_prefixes(&request) else {
-            panic!("it stays what it is");
+            panic!("prefixing keeps the kind of operation");
         };
         assert_eq!((&*role, &*sent.key), ("live/x/1:reader", "live/x/1/b"));
         let reply = Reply {

@@ -144,7 +144,7 @@ mod tests {
         }];
         discard_all_outcomes(&mut events);
         let What::Return { outcome, .. } = &events[0].what else {
-            unreachable!("it was an answer")
+            unreachable!("the event is a return")
         };
         assert!(matches!(outcome, Outcome::Unknown { .. }));
     }

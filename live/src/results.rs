@@ -52,7 +52,9 @@ impl SessionResults {
         };
         fs::create_dir_all(directory).map_err(failed)?;
         let progress = ProgressBar::new_spinner();
-        progress.set_style(ProgressStyle::with_template("{spinner} {msg}").expect("a constant"));
+        progress.set_style(
+            ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
+        );
         progress.enable_steady_tick(TICK);
         Ok(SessionResults {
             format,

@@ -148,7 +148,8 @@ impl PlanRunner {
                 "off"
             };
             eprintln!(
-                "could not clean up: --clean removes the plan's data; check that authentication is {initial_state}, as it was before"
+                "cleanup failed: run with --clean to remove the plan's data, and check that authentication is \
+                 {initial_state}, as it was before"
             );
         }
         cleaned
@@ -267,5 +268,5 @@ async fn check_history(history: History) -> Result<(Verdict, History), LiveError
     thread.spawn(check)?;
     receiver
         .await
-        .map_err(|_| LiveError::Cluster("the judge panicked; see stderr".to_owned()))
+        .map_err(|_| LiveError::Cluster("the checker panicked; see stderr".to_owned()))
 }

@@ -70,7 +70,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
         if !runner.initial.other_users.is_empty() {
             if disables_auth(&plan) {
                 return Err(LiveError::Usage(format!(
-                    "{}: it switches authentication off, which others need",
+                    "{}: the plan disables authentication, which the cluster's other users need",
                     plan.name
                 )));
             }
@@ -111,12 +111,14 @@ fn load_plans(files: &[PathBuf], commands: &FaultCommands) -> Result<PlanSource,
         let missing = unsupported_faults(&plan.faults, commands);
         if !missing.is_empty() {
             let (name, missing) = (&plan.name, missing.join(", "));
-            eprintln!("{name}: left out, because no --on has a command for it: {missing}");
+            eprintln!("{name}: skipping faults that have no --on command: {missing}");
         }
         let steps = adapt(&mut plan)?;
         if steps > 0 {
             let name = &plan.name;
-            eprintln!("{name}: {steps} steps left out, whose answers clients alone cannot judge");
+            eprintln!(
+                "{name}: skipping {steps} steps that cannot be checked from client responses alone"
+            );
         }
         plans.push(Arc::new(plan));
     }
@@ -136,19 +138,20 @@ fn ensure_cluster_is_usable(
     let leftover = run_users.count();
     if leftover > 0 && !beside_others {
         return reject(&format!(
-            "the cluster has {leftover} users of a run that was killed, or goes on: --clean removes what such runs have left"
+            "the cluster has {leftover} users from a killed or still active run: use --clean to remove them"
         ));
     }
     match initial.other_users.len() {
         0 if initial.has_root && !initial.is_auth_enabled => reject(
-            "authentication is off, and there is a user root, whose password nobody can check: switch it on, or delete the user",
+            "authentication is off and a root user exists, so its password cannot be verified: enable \
+             authentication or delete the user",
         ),
         0 => Ok(()),
         _ if !initial.is_auth_enabled => reject(
-            "authentication is off, and others have users: they would have to log in while plans run",
+            "authentication is off and the cluster has other users: they would have to log in while plans run",
         ),
         others if !beside_others => reject(&format!(
-            "the cluster has {others} users beside root: --beside-others runs plans all the same"
+            "the cluster has {others} users besides root: use --beside-others to run anyway"
         )),
         _ => Ok(()),
     }
@@ -205,7 +208,9 @@ fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
-        return unsupported("it is about certificates or keys that only simulated members have");
+        return unsupported(
+            "the scenario needs certificates or signing keys that only simulated members have",
+        );
     }
     for step in steps {
         let is_about_root = match &step.op {
@@ -217,7 +222,9 @@ fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
             _ => false,
         };
         if is_about_root {
-            return unsupported("it changes the user or the role root, which the cluster needs");
+            return unsupported(
+                "the scenario changes the root user or role, which the cluster needs",
+            );
         }
     }
     Ok(for_real_members(plan))

@@ -18,10 +18,7 @@ const SEEDS: u64 = 200;
 /// Duration of the idle run in virtual seconds.
 const IDLE_SECONDS: u32 = 1_000;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let scenario = scenarios::named("login-vs-change-password")?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

@@ -37,6 +37,8 @@ fn main() -> io::Result<()> {
         }
         lists.push_str("];\n");
     }
-    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("cargo sets OUT_DIR"))?;
+    let out = env::var_os("OUT_DIR").ok_or_else(|| {
+        io::Error::other("OUT_DIR is not set; run the build script through cargo")
+    })?;
     fs::write(Path::new(&out).join("built_in.rs"), lists)
 }

@@ -5,7 +5,7 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     if std::env::var_os("CARGO_CFG_MADSIM").is_none() {
         println!(
-            "cargo::error=members are simulated with `--cfg madsim`: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo test"
+            "cargo::error=gatehouse-madsim must be built with `--cfg madsim`: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo test"
         );
     }
 }

@@ -1,9 +1,6 @@
 //! Tests the checker on client-only histories, from which all events reported by members have been removed.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, Outcome, What};

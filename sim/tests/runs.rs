@@ -1,10 +1,7 @@
 //! Tests of whole runs: the verdicts for lack of progress, insufficient coverage and unmet scenario expectations; the
 //! injection and healing of each kind of fault; and the recorded outcomes of raft messages.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse_judge::record::{MessageEnd, Messages, What};
 use gatehouse_judge::verdict::VerdictKind;
@@ -79,7 +76,7 @@ fn run_that_exceeds_its_time_limit_is_stuck() {
     );
     assert!(
         !run.history.events.is_empty(),
-        "what happened until then is kept"
+        "the events before the time limit must be kept"
     );
 }
 

@@ -1,10 +1,7 @@
 //! Runs every scenario on its pinned seeds, runs its planted bugs on the first pinned seed, and checks determinism and
 //! password leaks. Each case is a separately named test, so that a failure identifies the case.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::save_history;
@@ -123,7 +120,7 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                 } else {
                     let expected = bug.properties().join(" or ");
                     Err(format!(
-                        "wanted {expected} by {by:?}, got {}",
+                        "expected a violation of {expected} by one of the clients {by:?}, got {}",
                         describe_verdict(&run)
                     )
                     .into())
@@ -161,13 +158,13 @@ fn determinism_test(scenario: &Scenario) -> Trial {
         let first = hash(seed, &quiet);
         let other = hash(seed + 1, &quiet);
         if hash(seed, &quiet) != first {
-            return Err("the same seed gave another run".into());
+            return Err("the same seed produced different trace hashes".into());
         }
         if hash(seed, &logged) != first {
-            return Err("the log changed the run".into());
+            return Err("enabling the log changed the trace hash".into());
         }
         if other == first {
-            return Err("two seeds gave the same run".into());
+            return Err("two different seeds produced the same trace hash".into());
         }
         Ok(())
     })
@@ -195,13 +192,13 @@ fn password_leak_test(scenario: &Scenario) -> Trial {
             let history = std::fs::read_to_string(&file).map_err(|error| error.to_string())?;
             let log = lines.text();
             if log.is_empty() || history.is_empty() {
-                return Err("there was nothing to search".into());
+                return Err("cannot search for passwords: the log or the history is empty".into());
             }
             if log.contains(PASSWORD_MARKER) {
-                return Err("a password stands in the log".into());
+                return Err("the log contains a password".into());
             }
             if history.contains(PASSWORD_MARKER) {
-                return Err("a password stands in the history".into());
+                return Err("the history contains a password".into());
             }
             Ok(())
         },
@@ -224,7 +221,11 @@ fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
         if uncovered.is_empty() {
             Ok(())
         } else {
-            Err(format!("no scenario shows {}", uncovered.join(", ")).into())
+            Err(format!(
+                "no scenario covers these planted bugs: {}",
+                uncovered.join(", ")
+            )
+            .into())
         }
     })
 }

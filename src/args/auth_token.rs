@@ -56,7 +56,7 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
             "ttl" => {
                 let ttl = duration(value).map_err(|reason| format!("ttl: {reason}"))?;
                 if ttl < Duration::from_secs(1) {
-                    return Err("ttl: at least one second".to_owned());
+                    return Err("ttl: must be at least one second".to_owned());
                 }
                 options.ttl.replace(ttl).is_some()
             }
@@ -123,7 +123,10 @@ mod tests {
                 "'sign-method' is given twice",
             ),
             ("jwt,sign-method=RS256,ttl=soon", "ttl: "),
-            ("jwt,sign-method=RS256,ttl=0s", "ttl: at least one second"),
+            (
+                "jwt,sign-method=RS256,ttl=0s",
+                "ttl: must be at least one second",
+            ),
             ("jwt,sign-method=RS256,kid=7", "unknown option 'kid'"),
         ] {
             let error = text.parse::<AuthToken>().unwrap_err();

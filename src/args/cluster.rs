@@ -59,7 +59,7 @@ impl ClusterArgs {
         let is_forbidden = |c: char| c.is_control() || "/\\,=".contains(c);
         if self.name.is_empty() || self.name.contains(is_forbidden) {
             // The name is used in a path, in `--initial-cluster` and in log lines.
-            let reason = "must not be empty, and no '/', '\\', ',', '=' or control character may stand in it";
+            let reason = "must not be empty or contain '/', '\\', ',', '=' or a control character";
             return Err(ArgsError::new("name", self.name.escape_default(), reason));
         }
         Ok(&self.name)
@@ -112,10 +112,18 @@ impl ClusterArgs {
             return bad(format!("more than {MEMBERS_MAX} members"));
         }
         match members.get(self.name.as_str()) {
-            None => return bad(format!("this member, --name '{}', is not in it", self.name)),
+            None => {
+                return bad(format!(
+                    "does not contain this member (--name '{}')",
+                    self.name
+                ));
+            }
             Some(listed) if *listed != own => {
                 let listed = joined(listed);
-                let reason = format!("--initial-cluster says {listed} for member '{}'", self.name);
+                let reason = format!(
+                    "--initial-cluster lists {listed} for member '{}'",
+                    self.name
+                );
                 let flag = "initial-advertise-peer-urls";
                 return Err(ArgsError::new(flag, joined(&own), reason));
             }

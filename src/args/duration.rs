@@ -29,7 +29,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     };
     let nanos = parse_go_duration(text)
         .or_else(parse_long_form)
-        .ok_or("must be a time, as 1h30m, 1.5h or 300ms")?;
+        .ok_or("must be a duration such as 1h30m, 1.5h or 300ms")?;
     // Like etcd, accept at most `i64::MAX` nanoseconds, which is 292 years.
     match i64::try_from(nanos) {
         Ok(nanos) => Ok(Duration::from_nanos(nanos.unsigned_abs())),
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn invalid_and_overlong_durations_are_rejected() {
-        let form = "must be a time, as 1h30m, 1.5h or 300ms";
+        let form = "must be a duration such as 1h30m, 1.5h or 300ms";
         for (text, reason) in [
             ("", form),
             ("5", form),

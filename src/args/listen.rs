@@ -67,7 +67,8 @@ impl ListenArgs {
         let peers_use_tls = require_same_scheme("initial-advertise-peer-urls", &peer_urls)?;
         let peers = &self.listen_peer_urls;
         if peers.iter().all(|url| url.secure != peers_use_tls) {
-            let reason = "no URL here has the scheme of --initial-advertise-peer-urls";
+            let reason =
+                "at least one URL must have the same scheme as --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
         let tls_peers = tls.peers(peers.iter().any(|url| url.secure), peers)?;

@@ -343,7 +343,7 @@ fn parse_emulated_version(text: &str) -> Result<Version, String> {
         return Ok(version);
     }
     let (oldest, own) = (Version::OLDEST, Version::CURRENT);
-    Err(format!("must be {oldest} to {own}"))
+    Err(format!("must be between {oldest} and {own}"))
 }
 
 fn progress_interval(text: &str) -> Result<Duration, String> {
@@ -352,7 +352,7 @@ fn progress_interval(text: &str) -> Result<Duration, String> {
     if (PROGRESS_MIN..=PROGRESS_MAX).contains(&interval) {
         Ok(interval)
     } else {
-        Err("must be 100ms to 24h".to_owned())
+        Err("must be between 100ms and 24h".to_owned())
     }
 }
 

@@ -140,7 +140,7 @@ fn invalid_compaction_retention_is_rejected() {
         format!("invalid value '{value}' for '--auto-compaction-retention': {reason}")
     };
     let count = "must be a number of revisions with --auto-compaction-mode=revision";
-    let time = "must be a time, as 1h30m, 1.5h or 300ms";
+    let time = "must be a duration such as 1h30m, 1.5h or 300ms";
     for (mode, value, reason) in [
         ("periodic", "5x", time),
         ("periodic", "-5", time),
@@ -203,17 +203,17 @@ fn flag_error_names_flag_value_and_reason() {
         (
             "--initial-cluster default=http://localhost:9",
             "invalid value 'http://localhost:2380' for '--initial-advertise-peer-urls': \
-             --initial-cluster says http://localhost:9 for member 'default'",
+             --initial-cluster lists http://localhost:9 for member 'default'",
         ),
         (
             "--initial-cluster other=http://localhost:9",
             "invalid value 'other=http://localhost:9' for '--initial-cluster': \
-             this member, --name 'default', is not in it",
+             does not contain this member (--name 'default')",
         ),
         (
             "--initial-cluster default=http://h:1,default=http://h:2",
             "invalid value 'http://localhost:2380' for '--initial-advertise-peer-urls': \
-             --initial-cluster says http://h:1,http://h:2 for member 'default'",
+             --initial-cluster lists http://h:1,http://h:2 for member 'default'",
         ),
         (
             "--initial-cluster default=http://h:1,other=http://h:1",
@@ -240,18 +240,18 @@ fn flag_error_names_flag_value_and_reason() {
         (
             "--listen-peer-urls=https://127.0.0.1:1 --initial-advertise-peer-urls=https://127.0.0.1:1 \
              --initial-cluster=default=https://127.0.0.1:1 --peer-auto-tls --peer-trusted-ca-file=x",
-            "invalid value 'true' for '--peer-auto-tls': certificates that members make have no authority: leave out \
-             --peer-trusted-ca-file",
+            "invalid value 'true' for '--peer-auto-tls': cannot be used with --peer-trusted-ca-file, because \
+             self-signed certificates have no CA",
         ),
         (
             "--name ../elsewhere",
             "invalid value '../elsewhere' for '--name': \
-             must not be empty, and no '/', '\\', ',', '=' or control character may stand in it",
+             must not be empty or contain '/', '\\', ',', '=' or a control character",
         ),
         (
             "--name=",
             "invalid value '' for '--name': \
-             must not be empty, and no '/', '\\', ',', '=' or control character may stand in it",
+             must not be empty or contain '/', '\\', ',', '=' or a control character",
         ),
     ]);
 }
@@ -262,7 +262,7 @@ fn urls_need_an_http_scheme_and_a_valid_port() {
         (
             "--listen-peer-urls unix://localhost:1",
             "invalid value 'unix://localhost:1' for '--listen-peer-urls <URLS>': \
-             must start with http:// or https:// (sockets by path are not supported)",
+             must start with http:// or https:// (Unix sockets are not supported)",
         ),
         (
             "--listen-peer-urls http://localhost",
@@ -305,7 +305,7 @@ fn snapshot_status_and_restore_subcommands_are_parsed() {
     let Some(ProgramCommand::Restore(args)) =
         parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
     else {
-        panic!("no restore");
+        panic!("expected the restore subcommand");
     };
     let restore = args.settings().unwrap();
     let (file, data_dir) = (restore.file, restore.data_dir);
@@ -371,10 +371,10 @@ fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
         ("--to https://c:2", "'--to-cacert': is needed for https://"),
         (
             "--to http://c:2 --to-cacert ca",
-            "certificates are for https://",
+            "certificate flags require https://",
         ),
         ("--to http://c:2 --user alice", "the password is missing"),
-        ("--to http://c:2 --position=", "a key has a name"),
+        ("--to http://c:2 --position=", "must not be empty"),
         ("--to c:2", "must start with http://"),
     ] {
         let message = settings(flags).unwrap_err();

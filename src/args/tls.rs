@@ -141,7 +141,8 @@ impl TlsArgs {
             return Err(ArgsError::new("client-cert-auth", true, reason));
         }
         if self.client_crl_file.is_some() && self.trusted_ca_file.is_none() && https {
-            let reason = "needs --trusted-ca-file, or clients have no certificates";
+            let reason =
+                "needs --trusted-ca-file, without which client certificates are not checked";
             return Err(file_flag_error(
                 "client-crl-file",
                 &self.client_crl_file,
@@ -172,12 +173,11 @@ impl TlsArgs {
     ) -> Result<Option<CertificateSource>, ArgsError> {
         if https && self.peer_auto_tls && self.peer_cert_file.is_none() {
             if self.peer_trusted_ca_file.is_some() {
-                let reason = "certificates that members make have no authority: leave out --peer-trusted-ca-file";
+                let reason = "cannot be used with --peer-trusted-ca-file, because self-signed certificates have no CA";
                 return Err(ArgsError::new("peer-auto-tls", true, reason));
             }
             if self.peer_crl_file.is_some() {
-                let reason =
-                    "certificates that members make have no authority that could take them back";
+                let reason = "cannot be used with --peer-auto-tls, because self-signed certificates have no CA that could revoke them";
                 return Err(file_flag_error(
                     "peer-crl-file",
                     &self.peer_crl_file,

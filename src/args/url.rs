@@ -99,7 +99,7 @@ impl FromStr for HttpUrl {
             .strip_prefix("https://")
             .or(text.strip_prefix("http://"));
         let Some(address) = address else {
-            return Err("must start with http:// or https:// (sockets by path are not supported)");
+            return Err("must start with http:// or https:// (Unix sockets are not supported)");
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         if address.contains(['/', '?', '#', '@']) {
@@ -110,7 +110,7 @@ impl FromStr for HttpUrl {
         };
         let bracketed = host.starts_with('[') && host.ends_with(']');
         if host.is_empty() || (host.contains(':') && !bracketed) {
-            return Err("must name a host, an IPv6 address in brackets");
+            return Err("must name a host, with brackets around an IPv6 address");
         }
         match port.parse() {
             Ok(0) | Err(_) => Err("the port must be a number from 1 to 65535"),

@@ -75,19 +75,19 @@ impl Cursor {
             let damaged = |what| BoltError::Damaged { page: number, what };
             if page.header.kind == PageKind::Leaf {
                 let row = parse_row(&page.bytes, element);
-                let row = row.ok_or(damaged("has a row that does not lie in it"))?;
+                let row = row.ok_or(damaged("has a row that is out of bounds"))?;
                 if self
                     .previous_key
                     .as_ref()
                     .is_some_and(|key| *key >= row.key)
                 {
-                    return Err(damaged("has keys that are not in order"));
+                    return Err(damaged("has unsorted keys"));
                 }
                 self.previous_key = Some(row.key.clone());
                 return Ok(Some(row));
             }
             let child = child(&page.bytes, element);
-            let child = child.ok_or(damaged("names more pages than fit into it"))?;
+            let child = child.ok_or(damaged("has more child pointers than fit in it"))?;
             self.visit(database, child)?;
         }
         Ok(None)
@@ -121,7 +121,7 @@ impl<F: Read + Seek> Database<F> {
         let mut buckets = Vec::new();
         while let Some(Row { key, value }) = cursor.next(self)? {
             let Value::Bucket(bucket) = value else {
-                let what = "leads to a value where a bucket belongs";
+                let what = "has a plain value where a bucket is expected";
                 return Err(BoltError::Damaged { page: root, what });
             };
             buckets.push((key, bucket));
@@ -151,7 +151,7 @@ fn parse_inline_page(bytes: Bytes) -> Result<Page, BoltError> {
         .and_then(PageHeader::parse);
     // An inline page has no page number and cannot have children.
     let head = head.filter(|head| head.kind == PageKind::Leaf && head.number == 0);
-    let what = "is said to lie in a row, and does not";
+    let what = "(inline bucket) is not a valid leaf page";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
     Ok(Page {
         header: head,

@@ -80,11 +80,12 @@ impl<F: Read + Seek> Database<F> {
     pub(super) fn page(&mut self, number: u64) -> Result<Page, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
-            return Err(damaged("is named, and lies outside the tree"));
+            return Err(damaged("is referenced but out of range"));
         }
         self.file
             .seek(SeekFrom::Start(number * self.meta.page_size))?;
-        let size = usize::try_from(self.meta.page_size).expect("one of a few sizes");
+        let size =
+            usize::try_from(self.meta.page_size).expect("the page size is one of PAGE_SIZES");
         let mut bytes = vec![0; size];
         self.file.read_exact(&mut bytes)?;
         let head = bytes
@@ -93,15 +94,18 @@ impl<F: Read + Seek> Database<F> {
         let parsed = head.filter(|head| head.kind != PageKind::Meta);
         let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
         if parsed.number != number {
-            return Err(damaged("has the number of another one"));
+            return Err(damaged("has a header with a different page number"));
         }
         let pages = u64::from(parsed.overflow) + 1;
         let length = pages * self.meta.page_size;
         if pages > self.meta.pages - number || length > PAGE_BYTES_MAX {
-            return Err(damaged("is longer than what is there"));
+            return Err(damaged("has an overflow count that is too large"));
         }
         if parsed.overflow > 0 {
-            bytes.resize(usize::try_from(length).expect("it was compared"), 0);
+            bytes.resize(
+                usize::try_from(length).expect("the length is at most PAGE_BYTES_MAX"),
+                0,
+            );
             self.file.read_exact(&mut bytes[size..])?;
         }
         Ok(Page {

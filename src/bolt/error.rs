@@ -6,13 +6,13 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
     /// Reading from the underlying source failed.
-    #[error("cannot read it: {0}")]
+    #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
     /// The file is not a bbolt database.
-    #[error("it is no database of bbolt")]
+    #[error("the file is not a bbolt database")]
     Foreign,
     /// The file is truncated.
-    #[error("it is cut short: it has {found} bytes of {expected}")]
+    #[error("the file is truncated: it has {found} bytes of {expected}")]
     CutShort {
         /// Actual length in bytes.
         found: u64,
@@ -20,7 +20,7 @@ pub enum BoltError {
         expected: u64,
     },
     /// A page is invalid or inconsistent with the rest of the file.
-    #[error("it is damaged: page {page} {what}")]
+    #[error("the file is damaged: page {page} {what}")]
     Damaged {
         /// Number of the damaged page.
         page: u64,

@@ -136,12 +136,12 @@ fn foreign_or_truncated_file_is_rejected_with_reason() {
     let file = write_file(&sample(), 1024);
     let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {
-        assert_eq!(error_text(other), "it is no database of bbolt");
+        assert_eq!(error_text(other), "the file is not a bbolt database");
     }
     let (found, expected) = (file.len() - 1, file.len());
     assert_eq!(
         error_text(&file[..found]),
-        format!("it is cut short: it has {found} bytes of {expected}")
+        format!("the file is truncated: it has {found} bytes of {expected}")
     );
 }
 
@@ -165,7 +165,9 @@ fn cyclic_tree_is_rejected() {
     let mut file = write_file(&sample(), 1024);
     let pages = file.len() / 1024;
     let is_branch = |page: &usize| file[page * 1024 + 8] == 1;
-    let branch = (2..pages).rfind(is_branch).expect("there are many rows");
+    let branch = (2..pages)
+        .rfind(is_branch)
+        .expect("the sample is large enough to have a branch page");
     let count = usize::from(file[branch * 1024 + 10]);
     for element in 0..count {
         let child = branch * 1024 + 16 + element * 16 + 8;
@@ -174,7 +176,7 @@ fn cyclic_tree_is_rejected() {
     let error_text = read(&file).unwrap_err().to_string();
     assert_eq!(
         error_text,
-        format!("it is damaged: page {branch} is reached twice")
+        format!("the file is damaged: page {branch} is reached twice")
     );
 }
 

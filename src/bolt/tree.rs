@@ -55,8 +55,9 @@ impl PageWriter {
         let head = PageHeader {
             number,
             kind: node.kind,
-            count: u16::try_from(node.elements.len()).expect("a page has no room for more"),
-            overflow: u32::try_from(pages - 1).expect("no row has terabytes"),
+            count: u16::try_from(node.elements.len())
+                .expect("the element count of a page fits in u16"),
+            overflow: u32::try_from(pages - 1).expect("the overflow page count fits in u32"),
         };
         self.bytes.extend(head.bytes());
         let mut left = node.elements.len();
@@ -67,7 +68,8 @@ impl PageWriter {
         }
         self.bytes.append(&mut node.data);
         self.next += pages;
-        let length = usize::try_from(pages * self.page_size).expect("it is in memory");
+        let length = usize::try_from(pages * self.page_size)
+            .expect("the page is in memory, so its length fits in usize");
         self.bytes.resize(begin + length, 0);
         number
     }
@@ -198,7 +200,8 @@ impl PendingElement {
     /// Encodes the element. `data_distance` is the distance in bytes from the element to the start of the page's key and value
     /// data.
     fn bytes(&self, data_distance: usize) -> [u8; ELEMENT_BYTES] {
-        let position = u32::try_from(data_distance + self.offset).expect("a page is shorter");
+        let position = u32::try_from(data_distance + self.offset)
+            .expect("an offset within a page fits in u32");
         let [mut first, mut second] = [[0; 8]; 2];
         match self.payload {
             ElementPayload::Value { bucket, length } => {
@@ -221,5 +224,5 @@ impl PendingElement {
 }
 
 fn length(bytes: &[u8]) -> u32 {
-    u32::try_from(bytes.len()).expect("no key and no value has gigabytes")
+    u32::try_from(bytes.len()).expect("key and value lengths fit in u32")
 }

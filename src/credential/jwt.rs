@@ -166,7 +166,7 @@ impl SigningMethod {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "`as` saturates, which is what is wanted"
+    reason = "`as` saturates, which is the intended behaviour"
 )]
 fn truncate_to_u64(number: f64) -> u64 {
     number as u64
@@ -268,7 +268,7 @@ mod tests {
                 .unwrap_err()
                 .to_string()
         };
-        assert!(new("ES521", None, None).starts_with("sign-method: 'ES521' is none of"));
+        assert!(new("ES521", None, None).starts_with("sign-method: 'ES521' is not one of"));
         assert_eq!(new("ES512", None, None), "pub-key: a key is needed");
         assert!(new("none", None, None).starts_with("sign-method: 'none'"));
         assert_eq!(new("HS256", None, Some(b"x")), "priv-key: a key is needed");

@@ -17,7 +17,7 @@ use x509_cert::der::{Decode as _, Encode as _};
 pub enum JwtError {
     /// The signing method is unknown.
     #[error(
-        "sign-method: '{0}' is none of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
+        "sign-method: '{0}' is not one of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
     )]
     Method(String),
     /// The named key option is required but missing: either no key was given, or an `HS` method has no secret.
@@ -74,7 +74,7 @@ pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
     let blocks = pem::parse_many(text).map_err(|cause| invalid_key("priv-key")(&cause))?;
     let mut blocks = blocks.into_iter();
     let key = blocks.find(|block| block.tag() != "EC PARAMETERS");
-    key.ok_or_else(|| invalid_key("priv-key")(&"no key in it"))
+    key.ok_or_else(|| invalid_key("priv-key")(&"the file contains no PEM key"))
 }
 
 /// Returns the private key in a PEM file as PKCS#8 or PKCS#1, the formats that `jsonwebtoken` accepts.
@@ -112,7 +112,9 @@ pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
     match pem.tag() {
         "CERTIFICATE" => key_of_certificate(pem.contents()),
         "PUBLIC KEY" | "RSA PUBLIC KEY" => Ok(pem),
-        other => Err(invalid_key("pub-key")(&format!("{other} is no public key"))),
+        other => Err(invalid_key("pub-key")(&format!(
+            "{other} is not a public key"
+        ))),
     }
 }
 
@@ -224,14 +226,14 @@ mod tests {
             (
                 "RS256",
                 key!("rsa1024.pub"),
-                "RS256 needs a key of 2048 to 8192 bits, and this has 1024",
+                "RS256 needs a key of 2048 to 8192 bits, but this key has 1024",
             ),
-            ("PS512", key!("rsa.key"), "PRIVATE KEY is no public key"),
-            ("ES512", key!("p521.key"), "PRIVATE KEY is no public key"),
-            ("ES384", key!("p256.pub"), "no key for ES384"),
-            ("ES256", key!("p384.pub"), "no key for ES256"),
-            ("RS256", key!("p256.crt"), "no key for RS256"),
-            ("EdDSA", key!("rsa.pub"), "no key for EdDSA"),
+            ("PS512", key!("rsa.key"), "PRIVATE KEY is not a public key"),
+            ("ES512", key!("p521.key"), "PRIVATE KEY is not a public key"),
+            ("ES384", key!("p256.pub"), "wrong key type for ES384"),
+            ("ES256", key!("p384.pub"), "wrong key type for ES256"),
+            ("RS256", key!("p256.crt"), "wrong key type for RS256"),
+            ("EdDSA", key!("rsa.pub"), "wrong key type for EdDSA"),
         ] {
             assert_eq!(error_for(method, public), format!("pub-key: {reason}"));
         }

@@ -162,7 +162,7 @@ impl LoginAttempt<'_> {
                 assert_eq!(
                     key.prefix_hash,
                     prefix.hash(),
-                    "an entry issues the token it asked for"
+                    "the issued token must have the proposed prefix hash"
                 );
                 let token = prefix.token(key.index);
                 Ok(Some(Login { token, outcome }))
@@ -172,7 +172,7 @@ impl LoginAttempt<'_> {
                 let token = self.jwt.and_then(sign).ok_or(LoginError::VerifyOnly)?;
                 Ok(Some(Login { token, outcome }))
             }
-            Ok(other) => unreachable!("a login was answered with {other:?}"),
+            Ok(other) => unreachable!("unexpected response to an Authenticate entry: {other:?}"),
             Err(error) => Err(error.clone().into()),
         }
     }

@@ -39,7 +39,7 @@ pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
         _ => (RSA, None),
     };
     if (kind, curve) != wanted {
-        return Err(format!("no key for {method:?}"));
+        return Err(format!("wrong key type for {method:?}"));
     }
     if kind == RSA {
         check_rsa_size(method, info.subject_public_key.raw_bytes())?;
@@ -61,6 +61,6 @@ fn check_rsa_size(method: Algorithm, der: &[u8]) -> Result<(), String> {
     }
     let (min, max) = RSA_BITS.into_inner();
     Err(format!(
-        "{method:?} needs a key of {min} to {max} bits, and this has {bits}"
+        "{method:?} needs a key of {min} to {max} bits, but this key has {bits}"
     ))
 }

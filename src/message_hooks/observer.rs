@@ -51,7 +51,10 @@ pub trait MessageObserver {
 }
 
 /// The installed observer and the ids of the messages in flight.
-#[cfg_attr(not(simulated), allow(dead_code, reason = "nobody watches"))]
+#[cfg_attr(
+    not(simulated),
+    allow(dead_code, reason = "a real build has no message observer")
+)]
 struct MessageTracker {
     observer: Box<dyn MessageObserver>,
     /// Ids of the messages in flight on each stream, in arrival order.

@@ -137,7 +137,7 @@ impl RpcMethod {
             }
             index += 1;
         }
-        panic!("no row of the table has this method")
+        panic!("method is missing from METHODS")
     }
 }
 

@@ -104,7 +104,7 @@ impl MetricsPage {
         self.0
             .sort_unstable_by(|one, other| one.name().cmp(other.name()));
         let text = TextEncoder::new().encode_to_string(&self.0);
-        text.expect("each has a name and a value, and a text takes everything")
+        text.expect("every metric has a name and a value, and writing to a String cannot fail")
     }
 }
 

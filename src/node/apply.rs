@@ -314,7 +314,7 @@ impl Applier {
         let rebuilt = match blocking(|| self.copy_to_new_file()) {
             Ok(rebuilt) => rebuilt,
             Err(cause) => {
-                tracing::error!(%cause, "the store cannot be built anew, and stays as it is");
+                tracing::error!(%cause, "defragmentation failed; the store is unchanged");
                 self.disk.discard().map_err(MemberError::Disk)?;
                 return Ok(false);
             }
@@ -323,7 +323,7 @@ impl Applier {
         self.disk.barrier().await.map_err(MemberError::Disk)?;
         self.storage.switch_to(rebuilt);
         let after = self.storage.size_bytes();
-        tracing::info!(before, after, "built the store anew; sizes in bytes");
+        tracing::info!(before, after, "defragmented the store; sizes in bytes");
         Ok(true)
     }
 

@@ -166,7 +166,7 @@ mod tests {
             assert_eq!(barriers.tick(), None);
         }
         let again = barriers.tick().unwrap();
-        assert_ne!(again, round, "raft must tell the two apart");
+        assert_ne!(again, round, "a retry needs a new context");
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub enum MemberError {
     },
     /// The member has been removed from the cluster. This is not a fault, but the member can never start again.
     #[error(
-        "this member has been removed from the cluster: its data is of no use any more, and it takes a new one to come back"
+        "this member has been removed from the cluster and its data can no longer be used; add a new member to rejoin"
     )]
     Removed,
     /// A corruption check found that this member's state differs from that of other members at the same index.
@@ -57,11 +57,12 @@ pub enum MemberError {
     },
     /// The member has no data and bootstraps a cluster with other members. It must first ask them whether it has run
     /// before.
-    #[error("the member has no data, and others must be asked whether it has run before")]
+    #[error("the member has no data and must first ask its peers whether it has run before")]
     Blank,
     /// The cluster version is newer than this member's version.
     #[error(
-        "this member has version {own}, and its cluster has version {cluster}: install that one, or a later one"
+        "this member has version {own}, and its cluster has version {cluster}: upgrade the member to the cluster's \
+         version or a later one"
     )]
     Outdated {
         /// This member's version.
@@ -77,8 +78,8 @@ pub enum MemberError {
     },
     /// The leader has recorded an acknowledgement from this member for entries that are missing from its log.
     #[error(
-        "the leader knows of {acknowledged} entries stored here, but the log ends at {last_index}: the disk has lost \
-         what it had synced"
+        "this member acknowledged entries up to index {acknowledged}, but its log ends at {last_index}: the disk \
+         has lost synced data"
     )]
     LostEntries {
         /// Last index that this member acknowledged, according to the leader.
@@ -99,7 +100,7 @@ pub enum MemberError {
         leaders: u64,
     },
     /// Raft requested the installation of a snapshot that has not been staged. This is a bug.
-    #[error("the snapshot of index {index} is to be installed, but is not there")]
+    #[error("cannot install the snapshot at index {index}: it has not been staged")]
     NotStaged {
         /// The snapshot's index.
         index: u64,

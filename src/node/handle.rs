@@ -124,7 +124,7 @@ pub enum NodeError {
     #[error("not leader")]
     NotLeader,
     /// Defragmentation failed, and the store is unchanged.
-    #[error("the store could not be built anew")]
+    #[error("defragmentation failed")]
     NotDefragmented,
     /// The leadership transfer did not finish before the deadline. It may still succeed.
     #[error("request timed out, leader transfer took too long")]

@@ -112,7 +112,10 @@ impl RaftLogStore {
     /// on.
     pub(super) fn appended(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
-        assert!(first.index <= self.last_index + 1, "the log has no gap");
+        assert!(
+            first.index <= self.last_index + 1,
+            "appended entries must not leave a gap in the log"
+        );
         let first = first.index;
         while self.terms.last().is_some_and(|(start, _)| *start >= first) {
             self.terms.pop();
@@ -160,7 +163,7 @@ impl RaftLogStore {
         }
         let term = self
             .term_at(first - 1)
-            .expect("what has been applied is in the log");
+            .expect("the log contains every applied entry that has not been truncated");
         Some((self.first_index..first, term))
     }
 
@@ -199,10 +202,13 @@ impl RaftLogStore {
 
     /// Records that the log has been truncated and starts at `first_index`, which is at most one past its last index.
     pub(super) fn truncated(&mut self, first_index: u64) {
-        assert!(first_index > self.first_index, "only more can go");
+        assert!(
+            first_index > self.first_index,
+            "truncation must advance the first index"
+        );
         assert!(
             first_index <= self.last_index + 1,
-            "only what there is can go"
+            "truncation must not go past the end of the log"
         );
         self.first_index = first_index;
         // Keep the last term that starts before `first_index`, because it covers the entry just before the log.
@@ -277,7 +283,7 @@ impl raft::Storage for RaftLogStore {
         }
         assert!(
             high <= self.last_index + 1,
-            "raft asks for stored entries only"
+            "raft requests only stored entries"
         );
         match self.read(low, high, max_size.into().unwrap_or(u64::MAX)) {
             Ok(entries) => Ok(entries),
@@ -350,7 +356,10 @@ impl LogTailCache {
 
     fn truncate(&mut self, from: u64) {
         while self.entries.back().is_some_and(|entry| entry.index >= from) {
-            let newest = self.entries.pop_back().expect("it has just been looked at");
+            let newest = self
+                .entries
+                .pop_back()
+                .expect("the loop condition found an entry");
             self.bytes -= encoded_size(&newest);
         }
     }
@@ -364,7 +373,7 @@ impl LogTailCache {
             let oldest = self
                 .entries
                 .pop_front()
-                .expect("it has just been looked at");
+                .expect("the loop condition found an entry");
             self.bytes -= encoded_size(&oldest);
         }
     }
@@ -448,7 +457,7 @@ mod tests {
         let in_memory = log.tail.first_index().unwrap();
         assert!(
             in_memory > 1 && in_memory < 10,
-            "the tail must be cut for this to mean something"
+            "the test needs some entries evicted from the cache"
         );
         let all: Vec<_> = (1..=10).map(|index| (index, 1)).collect();
         assert_eq!(read(&log, 1, 11, None), all);

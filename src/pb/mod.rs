@@ -2,7 +2,7 @@
 //! in. `cargo run -p gatehouse-proto-gen` regenerates them, and `cargo test -p gatehouse-proto-gen` fails if they are
 //! out of date.
 
-#![allow(missing_docs, reason = "generated code; the meaning stands in proto/")]
+#![allow(missing_docs, reason = "generated code; documented in proto/")]
 #![allow(clippy::pedantic, reason = "generated code")]
 #![allow(clippy::allow_attributes_without_reason, reason = "generated code")]
 #![allow(unreachable_pub, reason = "generated code")]

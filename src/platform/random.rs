@@ -3,8 +3,7 @@
 /// Returns `N` random bytes that are suitable for secrets.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .expect("the system's generator works once the kernel has started it, which is before any process runs");
+    getrandom::fill(&mut bytes).expect("the system RNG is available before any process starts");
     bytes
 }
 

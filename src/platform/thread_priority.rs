@@ -3,7 +3,7 @@
     target_os = "linux",
     expect(
         unsafe_code,
-        reason = "no crate offers this system call for a thread that is neither realtime nor has a deadline"
+        reason = "no crate wraps sched_setattr for a thread without a realtime or deadline policy"
     )
 )]
 
@@ -13,7 +13,7 @@
 pub(super) fn lower_priority() {
     #[cfg(target_os = "linux")]
     if let Err(error) = linux::lower_priority() {
-        tracing::debug!(%error, "a thread cannot stand back");
+        tracing::debug!(%error, "cannot lower the priority of a worker thread");
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) enum ProgramError {
     Runtime(io::Error),
     #[error("{path}: {error}")]
     Backup { path: String, error: BackupError },
-    #[error("cannot write the answer: {0}")]
+    #[error("cannot write to standard output: {0}")]
     Output(io::Error),
     #[error("{0}")]
     Mirror(String),

@@ -71,7 +71,7 @@ pub(crate) fn run() -> ExitCode {
         tracing::warn!("{note}");
     }
     for flag in &settings.unused_tls_flags {
-        tracing::warn!("--{flag} is not used: the URLs that it is for begin with http://");
+        tracing::warn!("--{flag} has no effect, because the URLs that it applies to use http://");
     }
     match serve(settings, jwt, tls) {
         Ok(()) => ExitCode::SUCCESS,
@@ -117,7 +117,7 @@ fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), Str
         }
     };
     let tls = load_tls(settings);
-    let tls = tls.map_err(|error| format!("certificates cannot be used: {error}"))?;
+    let tls = tls.map_err(|error| format!("cannot load certificates: {error}"))?;
     Ok((jwt, tls))
 }
 
@@ -171,7 +171,7 @@ fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>
 /// default to 1024.
 fn raise_open_file_limit() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
-        tracing::warn!("the limit on open files stays as it is: {error}");
+        tracing::warn!("cannot raise the limit on open files: {error}");
     }
 }
 

@@ -32,12 +32,13 @@ pub(super) fn save(SaveArgs { file, data_dir }: &SaveArgs) -> Result<(), Program
 fn copy_store_files(data_dir: &Path, to: &Path) -> io::Result<()> {
     let store = data_dir.join(STORE_FILE);
     if !store.exists() {
-        let reason = "no member has run with it";
+        let reason = "it contains no member's store";
         return Err(io::Error::new(io::ErrorKind::NotFound, reason));
     }
     let locked = File::open(&store)?;
     locked.try_lock().map_err(|_| {
-        let reason = "another process uses it; `etcdctl snapshot save` asks a member that runs";
+        let reason =
+            "another process is using it; to back up a running member, use `etcdctl snapshot save`";
         io::Error::new(io::ErrorKind::ResourceBusy, reason)
     })?;
     let stem = Path::new(STORE_FILE).file_stem();

@@ -24,6 +24,6 @@ pub(super) fn notify_status(text: &str) {
 
 fn notify(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::warn!("systemd cannot be told how the member is: {error}");
+        tracing::warn!("cannot notify systemd: {error}");
     }
 }

@@ -116,7 +116,7 @@ pub async fn run_with_wait_callback(
     if ended.is_none()
         && let Err(reason) = member.node.hand_over().await
     {
-        tracing::warn!(%reason, "stopping as the leader: the others have to elect one");
+        tracing::warn!(%reason, "leadership transfer before shutdown failed; the other members must elect a leader");
     }
     close.set(true);
     // Calls in progress may still need the member, so it stops after them. Peer streams never end on their own and are

@@ -233,14 +233,14 @@ fn leader_transfers_leadership_before_shutdown() {
         while matches!(leader(&other).await, id if id == old || id == 0) {
             assert!(
                 begun.elapsed() < three_member_config(1).election / 2,
-                "nobody leads"
+                "no other member became leader in time"
             );
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         while !servers[index].is_finished() {
             assert!(
                 begun.elapsed() < three_member_config(1).election,
-                "the old leader is still there"
+                "the old leader did not stop in time"
             );
             tokio::time::sleep(Duration::from_millis(1)).await;
         }

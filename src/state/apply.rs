@@ -26,7 +26,7 @@ impl State {
         assert_eq!(
             index,
             self.applied_index + 1,
-            "entries arrive once and in order"
+            "entries must be applied exactly once and in order"
         );
         let auth_revision_before = self.auth.revision();
         let mut effects = ApplyEffects::default();
@@ -38,13 +38,13 @@ impl State {
             Ok(response) => Ok(response),
             Err(ReadError::Value(error)) => return Err(error),
             Err(ReadError::Refused(rejection)) => {
-                assert!(effects.is_empty(), "a refused entry does nothing");
+                assert!(effects.is_empty(), "a rejected entry must have no effects");
                 Err(rejection)
             }
         };
         assert!(
             self.auth.revision() >= auth_revision_before,
-            "the auth revision never falls"
+            "the auth revision must never decrease"
         );
         // Rejected entries advance the applied index too. Skipping one would make the replicas diverge.
         self.applied_index = index;
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "entries arrive once and in order")]
+    #[should_panic(expected = "entries must be applied exactly once and in order")]
     fn applying_the_same_index_twice_panics() {
         let mut state = State::restore(Image::default());
         for _ in 0..2 {

@@ -121,7 +121,7 @@ impl AuthRequirement {
             }
             at += 1;
         }
-        panic!("no row of the table has this call")
+        panic!("the RPC is missing from the CALLS table")
     }
 
     /// Returns the result of the auth check for a class of callers. The server makes this check before any validation

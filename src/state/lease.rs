@@ -119,7 +119,10 @@ impl Leases {
 
     /// Removes a lease whose keys have been deleted.
     pub(super) fn remove(&mut self, id: i64, effects: &mut ApplyEffects) {
-        assert!(self.keys(id).next().is_none(), "a key outlives its lease");
+        assert!(
+            self.keys(id).next().is_none(),
+            "a lease's keys must be deleted before the lease"
+        );
         self.write(id, None, effects);
     }
 

@@ -481,6 +481,6 @@ impl State {
             fingerprint.kv(at, &record);
         }
         let folded = fingerprint.finish() & u64::from(u32::MAX);
-        Ok(u32::try_from(folded).expect("the upper half was cut off"))
+        Ok(u32::try_from(folded).expect("the hash was masked to 32 bits"))
     }
 }

@@ -101,13 +101,19 @@ impl Valid {
 
 fn decode(slot: &Slot) -> CounterState {
     let number = |at: usize| {
-        let bytes = slot[at..].first_chunk().expect("a slot is longer");
+        let bytes = slot[at..]
+            .first_chunk()
+            .expect("the field lies within the slot");
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
         return CounterState::Damaged;
     }
-    let format = u32::from_be_bytes(*slot[8..].first_chunk().expect("a slot is longer"));
+    let format = u32::from_be_bytes(
+        *slot[8..]
+            .first_chunk()
+            .expect("the field lies within the slot"),
+    );
     if format > FORMAT {
         return CounterState::NewerFormat(format);
     }
@@ -144,11 +150,9 @@ fn check(state: CounterState, loaded: &LoadedStore) -> Result<(), StorageError> 
             found,
             known: FORMAT,
         }),
-        CounterState::Missing if loaded.has_orphaned_journal => {
-            Err(StorageError::corrupt(format!(
-                "there is a journal, but the store that it belongs to is gone: restore it, or {REPLACE}"
-            )))
-        }
+        CounterState::Missing if loaded.has_orphaned_journal => Err(StorageError::corrupt(
+            format!("a journal exists but its store is missing: restore it, or {REPLACE}"),
+        )),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
         CounterState::Missing | CounterState::Note(Valid { number: 1, .. }) if loaded.created => {
             Ok(())

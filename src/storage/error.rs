@@ -28,8 +28,8 @@ pub enum StorageError {
     },
     /// The store has a newer format than this version supports, and records which server version wrote it.
     #[error(
-        "the store has format {found}, and version {writer} of the server wrote it; this is version {}, which reads formats up to \
-         {known}: install that version, or a later one",
+        "the store has format {found} and was written by server version {writer}; this is version {}, which reads \
+         formats up to {known}: install the version that wrote the store, or a later one",
         Version::CURRENT
     )]
     NewerVersion {
@@ -42,12 +42,12 @@ pub enum StorageError {
     },
     /// The store is new and cannot be initialised yet, because the cluster id is unknown or the first-start check has
     /// not passed.
-    #[error("the store is new, and has no owner yet")]
+    #[error("the store is new and is not assigned to a cluster member yet")]
     Unclaimed,
     /// The store belongs to another cluster.
     #[error(
-        "the store belongs to cluster {found:016x}, not to {expected:016x}, and to a member with another --name and another \
-         --initial-advertise-peer-urls"
+        "the store belongs to cluster {found:016x}, not to {expected:016x}, and its member matches neither --name \
+         nor --initial-advertise-peer-urls"
     )]
     ForeignCluster {
         /// Cluster id recorded in the store.
@@ -57,8 +57,8 @@ pub enum StorageError {
     },
     /// The store belongs to another member.
     #[error(
-        "the store belongs to member {found:016x}, not to {expected:016x}, and that one has another --name and another \
-         --initial-advertise-peer-urls"
+        "the store belongs to member {found:016x}, not to {expected:016x}, and that member matches neither --name \
+         nor --initial-advertise-peer-urls"
     )]
     ForeignMember {
         /// Member id recorded in the store.
@@ -68,9 +68,9 @@ pub enum StorageError {
     },
     /// The store lacks commits that the commit counter records as durable.
     #[error(
-        "the store has lost {missing} commits: it holds {found}, and {noted} were durable. Its file or its journal is damaged, \
-         missing, or an older copy. What this member has promised is gone, so it must not serve with it: restore the newest files, \
-         or {REPLACE}"
+        "the store has lost {missing} commits: it holds {found}, but {noted} were durable. The store or its \
+         journal is damaged, missing, or an older copy. This member has lost acknowledged writes and must not \
+         serve: restore the newest files, or {REPLACE}"
     )]
     LostCommits {
         /// Number of the store's latest commit.
@@ -82,8 +82,8 @@ pub enum StorageError {
     },
     /// The store is missing, although the commit counter shows that it existed.
     #[error(
-        "the store is gone: {commits} commits of it were durable. What this member has promised is gone with it: restore \
-         it, or {REPLACE}"
+        "the store is missing, although {commits} commits were durable. This member has lost acknowledged writes: \
+         restore the store, or {REPLACE}"
     )]
     LostStore {
         /// Number of the latest durable commit, according to the commit counter.
@@ -91,8 +91,8 @@ pub enum StorageError {
     },
     /// The commit counter is missing or damaged, so the store cannot be checked for lost commits.
     #[error(
-        "the file that counts the store's commits is {what}, so nobody knows whether the store has them all: restore it, or \
-         {REPLACE}"
+        "the commit counter file, member.commits, is {what}, so the store cannot be checked for lost commits: \
+         restore it, or {REPLACE}"
     )]
     Uncounted {
         /// State of the counter file: "missing" or "damaged".
@@ -100,8 +100,8 @@ pub enum StorageError {
     },
     /// The write-ahead log (journal) does not match the store: it is missing, older, newer or from another store.
     #[error(
-        "the journal, member.journal, {how} the store, member.redb: what this member has promised last may be in neither. Restore \
-         both files from the same moment, or {REPLACE}"
+        "the journal, member.journal, {how} the store, member.redb: the latest acknowledged writes may be missing \
+         from both. Restore both files from the same point in time, or {REPLACE}"
     )]
     OtherJournal {
         /// Phrase that describes the journal relative to the store, such as "is older than".
@@ -109,14 +109,14 @@ pub enum StorageError {
     },
     /// The blob file, which holds large values, is damaged or older than the store.
     #[error(
-        "the file of large values, member.blobs, is damaged or older than the store, member.redb: it lacks the last value that was \
-         written. Restore both files from the same moment, or {REPLACE}"
+        "the file of large values, member.blobs, is damaged or older than the store, member.redb: it lacks the \
+         last value that was written. Restore both files from the same point in time, or {REPLACE}"
     )]
     OtherBlobs,
     /// The commit counter file belongs to another store.
     #[error(
-        "the file that counts commits is that of store {found:016x}, the store is {expected:016x}: restore both from the \
-         same moment, or {REPLACE}"
+        "the commit counter file, member.commits, belongs to store {found:016x}, but this is store \
+         {expected:016x}: restore both from the same point in time, or {REPLACE}"
     )]
     ForeignCounter {
         /// Store id recorded in the counter file.
@@ -131,7 +131,7 @@ pub enum StorageError {
         what: String,
     },
     /// A snapshot row that was to be staged has an invalid key, checksum or encoding.
-    #[error("what came with a snapshot is no row of any table")]
+    #[error("the snapshot contains an invalid row")]
     NotARow,
     /// The disk or redb reported an error.
     #[error("the store failed: {0}")]

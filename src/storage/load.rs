@@ -163,7 +163,7 @@ pub(super) fn load(
     let meta = MetaTable::open(&store)?;
     let first_index = meta.number(FIRST_INDEX_KEY)?;
     if first_index == 0 {
-        return Err(StorageError::corrupt("the log begins at 0"));
+        return Err(StorageError::corrupt("the first log index is 0"));
     }
     let before = (first_index > 1)
         .then(|| Ok::<_, StorageError>((first_index - 1, meta.number(PREVIOUS_TERM_KEY)?)))
@@ -205,17 +205,17 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     } = loaded.image.meta;
     if applied > commit {
         return Err(StorageError::corrupt(format!(
-            "applied up to {applied}, committed up to {commit}"
+            "applied index {applied} is above commit index {commit}"
         )));
     }
     if commit > last {
         return Err(StorageError::corrupt(format!(
-            "committed up to {commit}, the log ends at {last}"
+            "commit index {commit} is above the last log index {last}"
         )));
     }
     if applied + 1 < first {
         return Err(StorageError::corrupt(format!(
-            "applied up to {applied}, the log begins at {first}"
+            "the applied index is {applied}, but the log begins at {first}"
         )));
     }
     let term_starts = loaded.terms.iter().rev();
@@ -239,7 +239,7 @@ fn check_history(image: &Image) -> Result<(), StorageError> {
     let (newest, last) = (image.meta.kv_revision, revisions.newest());
     if last != newest {
         return Err(StorageError::corrupt(format!(
-            "the newest revision is {newest}, changes go up to {last}"
+            "the current revision is {newest}, but the stored changes end at revision {last}"
         )));
     }
     Ok(())
@@ -272,7 +272,7 @@ impl RevisionSequence {
         };
         if at != expected && (at != next || expected.sub == 0) {
             return Err(StorageError::corrupt(format!(
-                "revision {}.{} follows where {}.{} belongs",
+                "found revision {}.{} where {}.{} was expected",
                 at.main, at.sub, expected.main, expected.sub
             )));
         }
@@ -357,7 +357,7 @@ fn scan_log(
         let (entry, blob) = decode_entry_row(index, verify_checksum(LOG, &index, value.value())?)?;
         if entry.index != last_index + 1 {
             return Err(StorageError::corrupt(format!(
-                "log entry {} follows {last_index}",
+                "the log has a gap: entry {} follows entry {last_index}",
                 entry.index
             )));
         }
@@ -365,7 +365,7 @@ fn scan_log(
             Some((_, term)) if *term == entry.term => {}
             Some((_, term)) if *term > entry.term => {
                 return Err(StorageError::corrupt(format!(
-                    "the term falls at log entry {}",
+                    "the term decreases at log entry {}",
                     entry.index
                 )));
             }
@@ -551,7 +551,9 @@ impl MetaTable {
 
     fn raw_row(&self, key: &str) -> Result<Vec<u8>, StorageError> {
         let row = self.0.get(key)?;
-        let row = row.ok_or_else(|| StorageError::corrupt(format!("the store has no `{key}`")))?;
+        let row = row.ok_or_else(|| {
+            StorageError::corrupt(format!("row `{key}` is missing from table `meta`"))
+        })?;
         Ok(row.value().to_vec())
     }
 

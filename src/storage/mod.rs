@@ -203,7 +203,7 @@ impl Storage {
             let entry = entry::read_entry(index, row, &blobs)?;
             if entry.index != low + entries.len() as u64 {
                 return Err(StorageError::corrupt(format!(
-                    "the log has no entry before {}",
+                    "the log has a gap before entry {}",
                     entry.index
                 )));
             }

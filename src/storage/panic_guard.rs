@@ -33,13 +33,15 @@ impl StoreHealth {
         work: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         if self.is_poisoned() {
-            return Err(StorageError::corrupt("redb has given up on it before"));
+            return Err(StorageError::corrupt(
+                "the database is unusable after an earlier failure",
+            ));
         }
         catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
             self.poison();
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-            let what = format!("redb gave up on it: {}", text.unwrap_or("no reason given"));
+            let what = format!("redb panicked: {}", text.unwrap_or("no reason given"));
             Err(StorageError::corrupt(what))
         })
     }
@@ -88,7 +90,7 @@ impl<T> PanicGuard<T> {
 
     /// Unwraps the value, so that its drop is no longer guarded.
     pub(super) fn into_inner(mut self) -> T {
-        self.0.take().expect("nobody else takes it")
+        self.0.take().expect("only `into_inner` takes the value")
     }
 }
 
@@ -96,13 +98,13 @@ impl<T> Deref for PanicGuard<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.0.as_ref().expect("only `into_inner` takes it")
+        self.0.as_ref().expect("only `into_inner` takes the value")
     }
 }
 
 impl<T> DerefMut for PanicGuard<T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.0.as_mut().expect("only `into_inner` takes it")
+        self.0.as_mut().expect("only `into_inner` takes the value")
     }
 }
 
@@ -124,7 +126,7 @@ mod tests {
         let health = StoreHealth::default();
         assert_eq!(health.guard(|| Ok(1)).unwrap(), 1);
         let broken = health.guard::<()>(|| panic!("page {}", 7)).unwrap_err();
-        let what = "redb gave up on it: page 7";
+        let what = "redb panicked: page 7";
         assert_eq!(
             broken.to_string(),
             format!("the store is corrupt: {what}; restore it, or {REPLACE}")

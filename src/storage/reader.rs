@@ -194,7 +194,7 @@ fn value_in(
     let key = (at.main, at.sub);
     let row = table
         .get(key)?
-        .ok_or_else(|| StorageError::corrupt("the store has no such record"))?;
+        .ok_or_else(|| StorageError::corrupt("the key version is missing from table `kv`"))?;
     Ok(read_version(verify_checksum(KV, &key, row.value())?, blobs)?.value)
 }
 

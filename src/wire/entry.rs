@@ -254,7 +254,9 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
         }
         PbOp::Member(request) => {
             let op = member_from_pb(request);
-            Op::Member(op.ok_or_else(|| malformed("it says something unknown of the members"))?)
+            Op::Member(
+                op.ok_or_else(|| malformed("it has an unknown or invalid membership operation"))?,
+            )
         }
         PbOp::AuthEnable(_) => Op::AuthEnable,
         PbOp::AuthDisable(_) => Op::AuthDisable,
@@ -296,14 +298,12 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
         }
         PbOp::V2(request) => {
             let command = command_from_pb(request);
-            let unknown = || malformed("it says something unknown of the v2 API");
+            let unknown = || malformed("it has an unknown or invalid v2 operation");
             Op::V2(Box::new(command.ok_or_else(unknown)?))
         }
         PbOp::ClusterVersionSet(set) => {
             let version = set.ver.parse();
-            Op::ClusterVersion(
-                version.map_err(|_| malformed("it names no version of the cluster"))?,
-            )
+            Op::ClusterVersion(version.map_err(|_| malformed("it has an invalid cluster version"))?)
         }
     })
 }
@@ -378,7 +378,7 @@ fn authenticate_from_pb(
     let kind = match pb::TokenKind::try_from(login.kind) {
         Ok(pb::TokenKind::Simple) => TokenKind::Simple,
         Ok(pb::TokenKind::Jwt) => TokenKind::Jwt,
-        Err(_) => return Err(malformed("an unknown kind of token")),
+        Err(_) => return Err(malformed("it has an unknown token kind")),
     };
     Ok(Authenticate {
         prefix_hash: hash_from_pb(&login.prefix_hash)?,
@@ -394,7 +394,7 @@ fn authenticate_from_pb(
 
 fn hash_to_text(hash: &PasswordHash) -> String {
     String::from_utf8(hash.0.to_vec())
-        .expect("a hash is bcrypt's ASCII text, or came as a protobuf string")
+        .expect("a password hash is UTF-8: either bcrypt output or a protobuf string")
 }
 
 fn text_to_hash(text: String) -> PasswordHash {

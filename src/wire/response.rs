@@ -92,7 +92,7 @@ impl TxnRevisionTracker {
             TxnOpResponse::DeleteRange(deleted) => {
                 Response::ResponseDeleteRange(delete_range_response(header, deleted))
             }
-            TxnOpResponse::Txn(_) => unreachable!("answered above"),
+            TxnOpResponse::Txn(_) => unreachable!("nested transactions are handled above"),
         }
     }
 }

@@ -3,11 +3,14 @@
 //! The crate needs `protoc` to build, so this is a separate test target: `cargo test-real --features etcd-client --test
 //! etcd_client`.
 
-#![expect(clippy::unwrap_used, reason = "a story that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 /// Harness that runs members as child processes.
 #[path = "../it/harness.rs"]
-#[expect(dead_code, reason = "the other stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "the tests in `tests/it` use the rest of the harness"
+)]
 mod harness;
 
 use etcd_client::{

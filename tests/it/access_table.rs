@@ -42,7 +42,10 @@ fn every_call_enforces_access_table_for_every_kind_of_caller() {
                 }
             }
         }
-        assert!(mismatches.is_empty(), "told, and expected: {mismatches:#?}");
+        assert!(
+            mismatches.is_empty(),
+            "access errors differ from the table (actual, expected): {mismatches:#?}"
+        );
     });
 }
 
@@ -196,7 +199,7 @@ async fn send_kv_call(client: &Client, call: &str) -> Result<(), Status> {
             client.compact(oldest).await.map(drop)
         }
         "Watch" => watch(client, range).await,
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }
 
@@ -240,7 +243,7 @@ async fn send_lease_call(client: &Client, call: &str) -> Result<(), Status> {
             let request = pb::LeaseLeasesRequest {};
             client.lease_leases(request).await.map(drop)
         }
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }
 
@@ -292,7 +295,7 @@ async fn send_lock_or_election_call(client: &Client, call: &str) -> Result<(), S
             let resign = v3electionpb::ResignRequest { leader };
             client.resign(resign).await.map(drop)
         }
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }
 
@@ -326,7 +329,7 @@ async fn send_member_call(client: &Client, call: &str, peer: &str) -> Result<(),
             let promote = pb::MemberPromoteRequest { id };
             client.member_promote(promote).await.map(drop)
         }
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }
 
@@ -364,7 +367,7 @@ async fn send_role_call(client: &Client, call: &str) -> Result<(), Status> {
             };
             client.role_revoke_permission(revoke).await.map(drop)
         }
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }
 
@@ -412,6 +415,6 @@ async fn send_user_call(client: &Client, call: &str) -> Result<(), Status> {
             let revoke = pb::AuthUserRevokeRoleRequest { name, role };
             client.user_revoke_role(revoke).await.map(drop)
         }
-        _ => panic!("no question for {call}"),
+        _ => panic!("no test request is defined for {call}"),
     }
 }

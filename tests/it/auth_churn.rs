@@ -48,8 +48,11 @@ fn unrelated_auth_changes_fail_no_request_and_at_most_halve_throughput() {
     let mut ratios = block_on(LocalSet::new().run_until(rounds));
     ratios.sort_by(f64::total_cmp);
     let median = ratios[ROUNDS / 2];
-    eprintln!("pace next to the admins, of that without them, by round: {ratios:.2?}");
-    assert!(median >= 0.5, "less than half the pace");
+    eprintln!("throughput with auth changes relative to the baseline, by round: {ratios:.2?}");
+    assert!(
+        median >= 0.5,
+        "auth changes cut the median throughput by more than half"
+    );
 }
 
 /// Adds roles until the stop flag is set, and returns how many it added.

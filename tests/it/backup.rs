@@ -85,7 +85,8 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
         let mut roots = Vec::new();
         for client in clients {
             let stale = client.with_token("token", &token);
-            let (code, text) = grpc_error(stale.set("foo", "3").await).expect("an old token");
+            let (code, text) = grpc_error(stale.set("foo", "3").await)
+                .expect("a token from before the restore is rejected");
             assert_eq!(
                 (code, text.as_str()),
                 (16, "etcdserver: invalid auth token")

@@ -56,7 +56,7 @@ async fn apply_random_changes(client: &Client, rng: &mut Rng) {
 #[test]
 fn snapshots_pass_bbolt_check() {
     if Command::new("bbolt").arg("version").output().is_err() {
-        eprintln!("bbolt is not installed: it does not look at snapshots");
+        eprintln!("bbolt is not installed; skipping the snapshot check");
         return;
     }
     let directory = scratch_dir();

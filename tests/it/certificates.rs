@@ -108,7 +108,11 @@ fn members_with_revoked_peer_certificate_cannot_form_quorum() {
         member.start();
     }
     let alice = etcdctl_with_cert(&cluster, "alice").with_flags("--command-timeout=2s");
-    assert_eq!(alice.run("put foo bar").code, 1, "no two members talk");
+    assert_eq!(
+        alice.run("put foo bar").code,
+        1,
+        "members with revoked certificates must not reach a quorum"
+    );
 }
 
 #[test]
@@ -187,7 +191,7 @@ fn auto_tls_generates_certificates_that_survive_restart() {
     assert_eq!(
         certificate(&cluster),
         generated,
-        "clients may have stored it"
+        "the certificate must not change on restart, because clients may have pinned it"
     );
     verifying.run("get foo").assert_stdout("foo\nbar\n");
 }

@@ -33,12 +33,15 @@ pub(crate) async fn find_leader(clients: &[Client]) -> usize {
         for (at, client) in clients.iter().enumerate() {
             let status = client.status(pb::StatusRequest {}).await;
             let Ok(status) = status else { continue };
-            let own = status.header.expect("answers carry a header").member_id;
+            let own = status
+                .header
+                .expect("every response has a header")
+                .member_id;
             if status.leader == own {
                 return Ok(at);
             }
         }
-        Err("no member says that it leads")
+        Err("no member reports itself as the leader")
     })
     .await
 }
@@ -118,7 +121,10 @@ fn acknowledged_writes_survive_leader_kill_and_members_converge() {
         cluster.members[killed].kill();
         wait_for_writes(100).await;
         let next = find_leader(&clients).await;
-        assert_ne!(next, killed, "the killed member answers");
+        assert_ne!(
+            next, killed,
+            "the killed member is still reported as the leader"
+        );
         cluster.members[killed].start();
         cluster.members[killed].wait_until_ready(2);
         wait_for_writes(50).await;
@@ -155,31 +161,34 @@ pub(crate) async fn assert_has_writes(client: &Client, acknowledged: &BTreeMap<S
 
 /// Asserts that all members have the same keys, auth state and digest of apply results at one applied index.
 pub(crate) async fn assert_members_agree(clients: &[Client]) {
-    retry("members at one index", async || {
-        let mut hashes = Vec::new();
-        for client in clients {
-            let hash = client
-                .hash_kv(pb::HashKvRequest::default())
-                .await
-                .map_err(|status| status.to_string())?;
-            hashes.push((
-                hash.applied_index,
-                hash.hash_revision,
-                hash.hash,
-                hash.auth_hash,
-                hash.digest,
-            ));
-        }
-        // An election between two calls advances the applied index. In that case the comparison is retried.
-        if hashes.iter().any(|hash| hash.0 != hashes[0].0) {
-            return Err(format!("different indexes: {hashes:?}"));
-        }
-        assert!(
-            hashes.iter().all(|hash| *hash == hashes[0]),
-            "members differ: {hashes:?}"
-        );
-        Ok(())
-    })
+    retry(
+        "waiting for all members to reach the same applied index",
+        async || {
+            let mut hashes = Vec::new();
+            for client in clients {
+                let hash = client
+                    .hash_kv(pb::HashKvRequest::default())
+                    .await
+                    .map_err(|status| status.to_string())?;
+                hashes.push((
+                    hash.applied_index,
+                    hash.hash_revision,
+                    hash.hash,
+                    hash.auth_hash,
+                    hash.digest,
+                ));
+            }
+            // An election between two calls advances the applied index. In that case the comparison is retried.
+            if hashes.iter().any(|hash| hash.0 != hashes[0].0) {
+                return Err(format!("different indexes: {hashes:?}"));
+            }
+            assert!(
+                hashes.iter().all(|hash| *hash == hashes[0]),
+                "members differ: {hashes:?}"
+            );
+            Ok(())
+        },
+    )
     .await;
 }
 
@@ -224,7 +233,7 @@ fn member_without_quorum_serves_only_status_and_serializable_reads() {
         client.set("foo", "bar").await.unwrap();
         cluster.members[1].kill();
         cluster.members[2].kill();
-        let leaderless = retry("no leader", async || {
+        let leaderless = retry("waiting for the member to report no leader", async || {
             let status = client
                 .status(pb::StatusRequest {})
                 .await
@@ -232,7 +241,7 @@ fn member_without_quorum_serves_only_status_and_serializable_reads() {
             if status.leader == 0 {
                 Ok(status)
             } else {
-                Err("still a leader".to_owned())
+                Err("the member still reports a leader".to_owned())
             }
         });
         assert_eq!(leaderless.await.errors, ["etcdserver: no leader"]);

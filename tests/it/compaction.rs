@@ -22,7 +22,7 @@ fn compacted_read_errors(address: &str) -> Vec<String> {
             newest += 1;
         }
         let oldest = format!("\"compact_revision\":{newest}}}");
-        eventually("the compaction of everything but the newest state", || {
+        eventually("compaction up to the newest revision", || {
             let hashes = ctl.run("endpoint hashkv -w json");
             hashes.stdout.contains(&oldest).then_some(())
         });

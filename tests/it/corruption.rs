@@ -27,7 +27,7 @@ fn diverged_member_fails_initial_check_and_raises_corrupt_alarm() {
         assert!(restored.status.success(), "{restored:?}");
     }
     let [first, second, diverged] = &mut cluster.members[..] else {
-        panic!("there are three");
+        panic!("the cluster has three members");
     };
     for member in [&mut *first, &mut *second, &mut *diverged] {
         member.start();
@@ -66,7 +66,7 @@ fn diverged_member_fails_initial_check_and_raises_corrupt_alarm() {
     ctl.run("get foo")
         .assert_error(1, "etcdserver: corrupt cluster");
 
-    eventually("a removal", || {
+    eventually("the removal of the corrupt member", || {
         let removed = ctl.run(&format!("member remove {id}"));
         (removed.code == 0).then_some(())
     });

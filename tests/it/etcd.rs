@@ -26,13 +26,18 @@ impl EtcdVersion {
     /// Returns the version of the `etcd` on `PATH`. Prints a notice and returns `None` if etcd is not installed.
     pub(crate) fn installed() -> Option<EtcdVersion> {
         let Ok(output) = Command::new("etcd").arg("--version").output() else {
-            eprintln!("no etcd is installed (Debian: etcd-server): what it answers is not checked");
+            eprintln!(
+                "etcd is not installed (Debian: etcd-server); skipping the comparison with etcd"
+            );
             return None;
         };
         let text = String::from_utf8(output.stdout).unwrap();
         let version = text.lines().next().and_then(|line| line.split(": ").nth(1));
         let version = version.and_then(EtcdVersion::parse);
-        assert!(version.is_some(), "etcd does not say its version: {text}");
+        assert!(
+            version.is_some(),
+            "cannot parse the output of `etcd --version`: {text}"
+        );
         version
     }
 
@@ -91,10 +96,10 @@ impl EtcdCluster {
         let members = ports.into_iter().enumerate().map(member).collect();
         let mut etcd = EtcdCluster { members, directory };
         for at in 0..size {
-            eventually("etcd", || {
+            eventually("etcd to serve requests", || {
                 let ended = etcd.members[at].child.try_wait().unwrap();
                 if let Some(status) = ended {
-                    panic!("etcd ended with {status}:\n{}", etcd.log(at));
+                    panic!("etcd exited with {status}:\n{}", etcd.log(at));
                 }
                 let client = Client::anonymous(&etcd.addresses()[at]);
                 // With auth enabled, an anonymous read fails with `InvalidArgument` (3), which also shows that the

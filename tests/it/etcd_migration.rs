@@ -31,7 +31,10 @@ impl DataDump {
     #[track_caller]
     fn assert_same_as(&self, other: &DataDump) {
         let revisions = |dump: &DataDump| dump.keys.keys().copied().collect::<Vec<_>>();
-        assert!(self.keys.len() > 5, "there is a past");
+        assert!(
+            self.keys.len() > 5,
+            "the dump must cover more than five revisions"
+        );
         assert!(self.keys.values().all(|keys| keys.len() > 15_000));
         assert_eq!(revisions(self), revisions(other));
         for (revision, keys) in &self.keys {

@@ -31,7 +31,7 @@ impl EtcdctlOutput {
         let found = self.code == 0 && self.stdout.contains(text);
         assert!(
             found,
-            "{text:?} is not in {:?} {}",
+            "expected success and {text:?} in the output, got {:?} {}",
             self.stdout, self.stderr
         );
     }
@@ -105,7 +105,7 @@ impl Etcdctl {
         let _ = child
             .stdin
             .take()
-            .expect("piped")
+            .expect("stdin is piped")
             .write_all(input.as_bytes());
         collect_output(child)
     }
@@ -113,7 +113,7 @@ impl Etcdctl {
     /// Starts a long-running command, such as `etcdctl watch` or `etcdctl lock`. Dropping the result kills the process.
     pub(crate) fn run_in_background(&self, line: &str) -> EtcdctlProcess {
         let mut child = self.spawn(line);
-        let stdout = child.stdout.take().expect("piped");
+        let stdout = child.stdout.take().expect("stdout is piped");
         let (lines, stdout_lines) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines() {
@@ -170,7 +170,7 @@ impl EtcdctlProcess {
         let mut received = String::new();
         while received.len() < expected.len() {
             let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
-            received += &line.unwrap_or_else(|_| panic!("after {received:?} nothing comes"));
+            received += &line.unwrap_or_else(|_| panic!("no further output after {received:?}"));
         }
         assert_eq!(received, expected);
     }
@@ -179,7 +179,9 @@ impl EtcdctlProcess {
     #[track_caller]
     pub(crate) fn next_line(&mut self) -> String {
         let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
-        line.expect("a line").trim_end().to_owned()
+        line.expect("etcdctl prints another line")
+            .trim_end()
+            .to_owned()
     }
 
     /// Whether an unread line of output is available. Consumes that line.
@@ -192,7 +194,7 @@ impl EtcdctlProcess {
         // The sender is dropped at the end of the output.
         let stdout = self.stdout_lines.iter().collect();
         let mut stderr = String::new();
-        let mut pipe = self.child.stderr.take().expect("piped");
+        let mut pipe = self.child.stderr.take().expect("stderr is piped");
         pipe.read_to_string(&mut stderr).unwrap();
         EtcdctlOutput {
             code: self.child.wait().unwrap().code().unwrap_or(-1),

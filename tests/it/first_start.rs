@@ -10,7 +10,7 @@ use std::os::unix::net::UnixDatagram;
 const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
 
 fn wait_for_waiting_message(member: &Member, times: usize) {
-    eventually("a member that waits", || {
+    eventually("the member to log that it is waiting for its peers", || {
         (member.log().matches(WAITING_MESSAGE).count() >= times).then_some(())
     });
 }

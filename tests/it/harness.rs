@@ -27,7 +27,10 @@ pub(crate) fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> 
         if let Some(found) = poll() {
             return found;
         }
-        assert!(start.elapsed() < WAIT_TIMEOUT, "still waiting for {what}");
+        assert!(
+            start.elapsed() < WAIT_TIMEOUT,
+            "timed out waiting for {what}"
+        );
         std::thread::sleep(POLL_INTERVAL);
     }
 }
@@ -81,7 +84,10 @@ pub(crate) fn run_to_exit(mut command: Command) -> Output {
         .spawn()
         .unwrap();
     let status = ChildWaiter(&mut child).wait();
-    assert!(status.is_some(), "the program does not end: {command:?}");
+    assert!(
+        status.is_some(),
+        "the process did not exit in time: {command:?}"
+    );
     child.wait_with_output().unwrap()
 }
 
@@ -93,7 +99,7 @@ pub(crate) fn memory_bytes(pid: u32, field: &str) -> u64 {
         .lines()
         .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    kilobytes.expect("Linux says so") * 1024
+    kilobytes.expect("the process status has the requested memory field") * 1024
 }
 
 struct ChildWaiter<'a>(&'a mut Child);
@@ -152,7 +158,7 @@ impl Member {
 
     /// Returns the process id of the running member.
     pub(crate) fn pid(&self) -> u32 {
-        self.child.as_ref().expect("runs").id()
+        self.child.as_ref().expect("the member is running").id()
     }
 
     /// Returns the member's memory use in bytes: `VmRSS` for the current value, `VmHWM` for the peak since it started.
@@ -195,7 +201,7 @@ impl Member {
 
     /// Starts the member with a custom command, which must use the member's ports.
     pub(crate) fn start_with(&mut self, mut command: Command) {
-        assert!(self.child.is_none(), "{} runs already", self.name);
+        assert!(self.child.is_none(), "{} is already running", self.name);
         let log = File::options()
             .create(true)
             .append(true)
@@ -215,19 +221,21 @@ impl Member {
 
     /// Waits for the member to exit on its own, and returns its exit status.
     pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("runs");
-        ChildWaiter(&mut child).wait().expect("it ends by itself")
+        let mut child = self.child.take().expect("the member is running");
+        ChildWaiter(&mut child)
+            .wait()
+            .expect("the member exits on its own")
     }
 
     /// Waits until the member has logged that it is ready `starts` times. The log spans restarts, so pass 1 after the
     /// first start, 2 after the second, and so on.
     pub(crate) fn wait_until_ready(&mut self, starts: usize) {
-        let child = self.child.as_mut().expect("started");
+        let child = self.child.as_mut().expect("the member is running");
         let log = self.directory.join(format!("{}.log", self.name));
-        eventually("a member that serves", || {
+        eventually("the member to become ready", || {
             let text = fs::read_to_string(&log).unwrap_or_default();
             if let Some(status) = child.try_wait().unwrap() {
-                panic!("the member ended with {status}:\n{text}");
+                panic!("the member exited with {status}:\n{text}");
             }
             (text.matches(READY_LOG_LINE).count() >= starts).then_some(())
         });
@@ -235,14 +243,14 @@ impl Member {
 
     /// Kills the member with SIGKILL to simulate a crash.
     pub(crate) fn kill(&mut self) {
-        let mut child = self.child.take().expect("runs");
+        let mut child = self.child.take().expect("the member is running");
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
     /// Stops the member with SIGTERM and returns its exit status.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("runs");
+        let mut child = self.child.take().expect("the member is running");
         let sent = Command::new("kill")
             .arg("-TERM")
             .arg(child.id().to_string())
@@ -251,7 +259,7 @@ impl Member {
         assert!(sent.success());
         ChildWaiter(&mut child)
             .wait()
-            .expect("a member that was told to stop stops")
+            .expect("the member exits after SIGTERM")
     }
 }
 

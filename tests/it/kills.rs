@@ -84,7 +84,8 @@ fn acknowledged_changes_survive_repeated_kills() {
         let before = acknowledged.lock().unwrap().len();
         retry("a write after the last kill", async || {
             let more = acknowledged.lock().unwrap().len() > before;
-            more.then_some(()).ok_or("none yet")
+            more.then_some(())
+                .ok_or("no new write has been acknowledged")
         })
         .await;
         stop.store(true, Ordering::Relaxed);
@@ -102,7 +103,7 @@ fn acknowledged_changes_survive_repeated_kills() {
             acknowledged.len(),
             added.len()
         );
-        assert!(!added.is_empty(), "no admin got anything done");
+        assert!(!added.is_empty(), "no role creation was acknowledged");
         for client in &clients {
             assert_has_writes(client, &acknowledged).await;
             let listed = client.role_list(pb::AuthRoleListRequest {}).await.unwrap();

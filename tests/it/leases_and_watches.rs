@@ -141,7 +141,7 @@ fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
     for value in [1, 2] {
         root.run(&format!("put foo {value}")).assert_stdout("OK\n");
         let copied = format!("foo\n{value}\n");
-        eventually("a copy", || {
+        eventually("the mirrored key", || {
             (target.run("get --from-key a").stdout == copied).then_some(())
         });
     }

@@ -5,7 +5,7 @@
 
 #![cfg_attr(
     not(simulated),
-    expect(clippy::unwrap_used, reason = "a story that cannot go on fails")
+    expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")
 )]
 
 /// Checks of the rules in ARCHITECTURE.md that a text search can verify.
@@ -21,7 +21,7 @@ mod etcdctl;
 
 /// Wrapper that runs Debian's `etcd` as a child process.
 #[cfg(not(simulated))]
-#[expect(dead_code, reason = "the comparison of speeds needs more of it")]
+#[expect(dead_code, reason = "the benchmarks use the rest of this module")]
 mod etcd;
 
 /// Seeded random number generator.

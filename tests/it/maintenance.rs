@@ -12,7 +12,10 @@ use std::time::Duration;
 /// Returns the id of the member that `client` is connected to.
 async fn connected_member_id(client: &Client) -> u64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
-    status.header.expect("answers carry a header").member_id
+    status
+        .header
+        .expect("every response has a header")
+        .member_id
 }
 
 #[test]
@@ -48,7 +51,11 @@ fn administrator_transfers_leadership_to_chosen_member() {
             transfer(from, 1).await.as_deref(),
             Some("9 etcdserver: bad leader transferee")
         );
-        assert_eq!(transfer(from, leader_id).await, None, "it leads already");
+        assert_eq!(
+            transfer(from, leader_id).await,
+            None,
+            "a transfer to the current leader must succeed"
+        );
 
         root.run(&line).assert_stdout(&format!(
             "Leadership transferred from {leader_id:x} to {follower_id:x}\n"
@@ -157,12 +164,15 @@ fn member_killed_during_defragmentation_loses_no_data() {
         root.run(&format!("put last {starts}"))
             .assert_stdout("OK\n");
         let temporary_file = cluster.members[0].data_dir.join("member.redb.new");
-        assert!(!temporary_file.exists(), "it is of no use to anybody");
+        assert!(
+            !temporary_file.exists(),
+            "the temporary file of the defragmentation must be removed on restart"
+        );
         if done {
             break;
         }
     }
-    assert!(starts > 3, "all but the first came too late");
+    assert!(starts > 3, "too few kills interrupted a defragmentation");
     let after = size();
     assert!(after < before / 2, "{before} bytes before, {after} after");
     root.run("get last")

@@ -184,7 +184,7 @@ fn dead_member_is_replaced_and_exits_when_restarted() {
             .run(line)
             .assert_error(1, "etcdserver: user name is empty");
     }
-    eventually("a cluster that knows that one is away", || {
+    eventually("both members to log that their peer is unreachable", || {
         let now: Vec<usize> = cluster.members[..2].iter().map(unreachable_count).collect();
         (now[0] > before[0] && now[1] > before[1]).then_some(())
     });
@@ -237,7 +237,7 @@ fn member_that_joins_after_compaction_has_same_state() {
         .assert_error(1, "etcdserver: permission denied");
     run_until_success(&follower, &promote);
     let all = root.with_endpoints(&cluster.addresses());
-    eventually("members with one hash", || {
+    eventually("all members to report the same hash", || {
         let output = all.run("endpoint hashkv");
         let hash = |row: &str| Some(row.split_once(", ")?.1.to_owned());
         let hashes: Vec<String> = output.stdout.lines().filter_map(hash).collect();
@@ -294,7 +294,7 @@ fn joining_with_cluster_state_new_logs_cluster_id_mismatch_once() {
     joiner.set_initial_cluster("new", &list);
     joiner.start();
     let reason = "cluster ID mismatch";
-    eventually("the reason in its log", || {
+    eventually("the cluster ID mismatch in the log", || {
         joiner.log().contains(reason).then_some(())
     });
     std::thread::sleep(std::time::Duration::from_secs(1));

@@ -46,13 +46,13 @@ impl MirrorProcess {
 
     /// Waits until the mirror has compared all keys and is following new changes.
     fn wait_until_following(&self) {
-        eventually("a copy that follows", || {
+        eventually("the mirror to start following the source", || {
             self.log().contains("following").then_some(())
         });
     }
 
     fn wait_for_exit(&mut self) -> ExitStatus {
-        eventually("the end of the copy", || self.child.try_wait().unwrap())
+        eventually("the mirror to exit", || self.child.try_wait().unwrap())
     }
 
     /// Asserts that the mirror exits with code 1, logs `reason`, and does not log the password.
@@ -214,7 +214,7 @@ fn each_change_is_mirrored_exactly_once_despite_kills() {
     assert!(written > 100, "{written} writes");
     let keys = wait_until_equal(&from, &to, true);
     assert!(keys > 20, "{keys} keys");
-    eventually("a copy that has everything", || {
+    eventually("the mirror to record its position in the target", || {
         let position = Etcdctl::user(&to, "root:rootpw").run("get gatehouse-mirror/");
         position.stdout.contains("revision").then_some(())
     });
@@ -309,15 +309,18 @@ fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
     });
     let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
     let wait_for_key = |renew_source: bool, should_exist: bool| {
-        eventually("the key as it should be", || {
-            block_on(async {
-                if renew_source {
-                    source.lease_keep_alive(id).await.unwrap();
-                }
-                let exists = target.get("leader").await.unwrap().is_some();
-                (exists == should_exist).then_some(())
-            })
-        });
+        eventually(
+            "the leased key to appear or disappear in the target",
+            || {
+                block_on(async {
+                    if renew_source {
+                        source.lease_keep_alive(id).await.unwrap();
+                    }
+                    let exists = target.get("leader").await.unwrap().is_some();
+                    (exists == should_exist).then_some(())
+                })
+            },
+        );
     };
     wait_for_key(true, true);
     let revoked = pb::LeaseRevokeRequest { id };
@@ -351,7 +354,7 @@ fn mirror_exits_on_permanent_errors() {
     assert_eq!(
         left.unwrap(),
         None,
-        "a copy that cannot begin leaves nothing"
+        "a mirror that fails to start must not write a position key"
     );
     copy(&to, &[]).assert_fails_with("etcdserver: user name is empty");
     copy(&to, &["--user=alice:alicepw", "--prefix=foo"])
@@ -417,7 +420,7 @@ fn mirror_detects_restored_source_whose_revision_has_caught_up() {
     let mirror = MirrorProcess::start(&source, &target, &[]);
     mirror.wait_until_following();
     set("lost");
-    eventually("the change", || {
+    eventually("the change to be mirrored", || {
         block_on(async { Client::anonymous(&target).get("lost").await }).unwrap()
     });
     mirror.stop();

@@ -136,7 +136,7 @@ fn check_endpoint_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
     let healthy = health.stderr.matches(good).count();
     assert_eq!((health.code, healthy), (0, size), "{health:?}");
     alice.run("endpoint hashkv").assert_error(FAILED, DENIED);
-    eventually("members with one hash", || {
+    eventually("all members to report the same hash", || {
         let hashes = root.run("endpoint hashkv");
         let hash = |row: &str| row.split(", ").nth(1).unwrap().to_owned();
         let different: BTreeSet<String> = hashes.stdout.lines().map(hash).collect();
@@ -221,16 +221,16 @@ fn client_with_wrong_certificate_or_ca_cannot_connect() {
     for (what, flags) in [
         ("no certificate", format!("--cacert={TLS_DIR}/ca.crt")),
         (
-            "a certificate of its own",
+            "self-signed client certificate",
             format!(
                 "--cacert={TLS_DIR}/ca.crt --cert={self_signed}/cert.pem --key={self_signed}/key.pem"
             ),
         ),
         (
-            "another authority",
+            "wrong CA",
             format!("--cacert={self_signed}/cert.pem {good}"),
         ),
-        ("no authority", good.clone()),
+        ("no CA", good.clone()),
     ] {
         let start = Instant::now();
         let refused = short_timeout.clone().with_flags(&flags).run("get foo");

@@ -94,7 +94,7 @@ fn invalid_token_is_rejected_immediately_when_auth_is_enabled() {
         }
         assert!(
             start.elapsed() < Duration::from_secs(7),
-            "an index from the future was waited for"
+            "the member waited for a token index that the log has not reached"
         );
     });
 }
@@ -322,7 +322,10 @@ fn invalid_requests_are_rejected_with_etcd_errors() {
         );
         assert_eq!(client.get("k").await.unwrap(), None);
         let header = client.set("k", "v").await.unwrap().header.unwrap();
-        assert_eq!(header.revision, 2, "refused requests changed the revision");
+        assert_eq!(
+            header.revision, 2,
+            "a rejected request changed the revision"
+        );
     });
 }
 

@@ -95,7 +95,7 @@ fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
         assert!(member.terminate().success());
         assert!(
             member.log().contains("DEBUG"),
-            "the log is not as detailed as asked:\n{}",
+            "the log has no DEBUG lines despite --log-level=trace:\n{}",
             member.log()
         );
         // Positive control: the search proves nothing unless the calls were logged.
@@ -106,7 +106,7 @@ fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
         assert_eq!(
             files_with(cluster.directory(), &secret),
             [""; 0],
-            "{secret} was written down"
+            "the secret {secret} was written to a file"
         );
     }
 }

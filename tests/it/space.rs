@@ -72,7 +72,7 @@ fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
         .spawn()
         .unwrap();
     let read_log = || fs::read_to_string(&log).unwrap();
-    eventually("a member that serves", || {
+    eventually("the member to become ready", || {
         read_log().contains("ready to serve").then_some(())
     });
     let address = member.address();
@@ -90,7 +90,7 @@ fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
         acknowledged
     });
     assert!(acknowledged > 5, "{acknowledged}");
-    let status = eventually("the member's end", || limited.try_wait().unwrap());
+    let status = eventually("the member to exit", || limited.try_wait().unwrap());
     assert_eq!(status.code(), Some(1), "{}", read_log());
     assert!(read_log().contains("File too large"), "{}", read_log());
 

@@ -138,12 +138,13 @@ fn member_restarted_after_crash_blocks_calls_until_it_has_quorum() {
     assert_holds_calls(&address);
     cluster.members[1].start();
     block_on(async {
-        retry("a member that serves", async || {
-            match grpc_health(&address).await {
+        retry(
+            "waiting for the member to serve",
+            async || match grpc_health(&address).await {
                 ServingStatus::Serving => Ok(()),
                 _ => Err("not serving"),
-            }
-        })
+            },
+        )
         .await;
         assert_denies_anonymous_read(&address).await;
     });

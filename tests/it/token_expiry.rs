@@ -29,7 +29,7 @@ async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
         if last.elapsed() >= TTL * 4 / 5 {
             return false;
         }
-        response.expect("a token in use lives");
+        response.expect("a token in use does not expire");
         last = Instant::now();
         tokio::time::sleep(TTL / 10).await;
     }
@@ -44,7 +44,7 @@ async fn wait_for_expiry(client: &Client, pause: Duration) -> Duration {
         match grpc_error(client.get("foo").await) {
             None => assert!(
                 start.elapsed() < WAIT_TIMEOUT,
-                "an idle token lives for ever"
+                "the idle token did not expire"
             ),
             Some(error) => {
                 assert_eq!(error, (16, "etcdserver: invalid auth token".to_owned()));
@@ -73,7 +73,7 @@ fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
                 return;
             }
         }
-        panic!("this machine never ran us for three lifetimes without a stop");
+        panic!("the machine stalled in every attempt to use a token for three TTLs");
     });
     for member in &mut cluster.members {
         assert!(member.terminate().success());

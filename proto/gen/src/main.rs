@@ -108,14 +108,14 @@ mod tests {
     #[test]
     fn checked_in_code_matches_proto_files() {
         let generated = generate_files().expect("proto/ compiles");
-        let checked_in = read_generated_files(&output_dir()).expect("src/pb can be read");
+        let checked_in = read_generated_files(&output_dir()).expect("src/pb is readable");
         let mut differing: Vec<&String> = generated.keys().chain(checked_in.keys()).collect();
         differing.sort();
         differing.dedup();
         differing.retain(|name| generated.get(*name) != checked_in.get(*name));
         assert!(
             differing.is_empty(),
-            "src/pb is not what proto/ says; it differs in {differing:?}. Run `cargo run -p gatehouse-proto-gen`"
+            "src/pb is out of date with proto/ in {differing:?}; run `cargo run -p gatehouse-proto-gen`"
         );
     }
 }

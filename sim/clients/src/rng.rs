@@ -72,7 +72,7 @@ impl Rng {
 
     /// Returns a random element of `choices`, which must not be empty.
     pub(crate) fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
-        *self.pick(choices).expect("there is a choice")
+        *self.pick(choices).expect("choices must not be empty")
     }
 
     /// Returns a random number from `low` to `high` inclusive as an `i64`, the integer type of etcd's requests.
@@ -94,7 +94,7 @@ impl Rng {
     pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> Option<&'a T> {
         let last = choices.len().checked_sub(1)? as u64;
         let at = self.between(0, last);
-        choices.get(usize::try_from(at).expect("an index into a slice in memory"))
+        choices.get(usize::try_from(at).expect("a slice index fits in usize"))
     }
 }
 

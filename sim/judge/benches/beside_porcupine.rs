@@ -32,10 +32,7 @@ struct HistoryGroup {
 /// Results of one checker by file: whether the history is linearizable, and how long the check took.
 type CheckResults = BTreeMap<PathBuf, (bool, Duration)>;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let mut groups = generate_groups(directory.path())?;
@@ -55,7 +52,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             let (kind, time) = shortest(|| recording.judge_briefly());
             explained += shortest(|| recording.judge().kind).1;
             if kind == VerdictKind::Undecided {
-                println!("not settled: {}", file.display());
+                println!("undecided: {}", file.display());
                 passed = false;
             }
             ours.insert(file.clone(), (kind == VerdictKind::Ok, time));
@@ -66,7 +63,10 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             let theirs = run_porcupine(program, &group.files)?;
             for (file, (is_linearizable, _)) in &theirs {
                 if ours[file].0 != *is_linearizable {
-                    println!("porcupine says {is_linearizable}: {}", file.display());
+                    println!(
+                        "verdict differs from porcupine's (linearizable: {is_linearizable}): {}",
+                        file.display()
+                    );
                     passed = false;
                 }
             }
@@ -155,7 +155,7 @@ fn read_groups(folder: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
 /// Builds the Go program that runs porcupine. Returns `None` if Go is not installed.
 #[expect(
     clippy::print_stdout,
-    reason = "whoever reads the figures wants to know why some are missing"
+    reason = "the output must explain why porcupine's results are missing"
 )]
 fn build_porcupine(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
     let program = directory.join("porcupine");
@@ -164,9 +164,9 @@ fn build_porcupine(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> 
     go.args(["build", "-o"]).arg(&program).current_dir(source);
     match go.status() {
         Ok(status) if status.success() => Ok(Some(program)),
-        Ok(_) => Err("the program that runs porcupine was not built".into()),
+        Ok(_) => Err("cannot build the Go program in benches/porcupine".into()),
         Err(error) => {
-            println!("without porcupine: go: {error}");
+            println!("skipping porcupine: cannot run go: {error}");
             Ok(None)
         }
     }
@@ -184,7 +184,7 @@ fn run_porcupine(program: &Path, files: &[PathBuf]) -> Result<CheckResults, Box<
     for line in String::from_utf8(output.stdout)?.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, verdict, nanoseconds] = fields.as_slice() else {
-            return Err(format!("porcupine's program says: {line}").into());
+            return Err(format!("unexpected output from the porcupine program: {line}").into());
         };
         let time = Duration::from_nanos(nanoseconds.parse()?);
         times.insert(PathBuf::from(file), (verdict.parse()?, time));

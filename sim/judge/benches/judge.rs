@@ -27,10 +27,7 @@ const READ_SECONDS_MAX: f64 = 10.0;
 /// Maximum peak memory of the process for a million calls, including the history, in KiB.
 const PEAK_KIB_MAX: u64 = 1 << 20;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let requested = std::env::args().skip(1).find_map(|word| word.parse().ok());
     let calls: u64 = requested.unwrap_or(CALLS);
@@ -40,7 +37,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let events = history.events.len();
     let before = peak_kib()?;
     println!(
-        "made {calls} calls, {events} events in {made:.2} s; peak {} MiB",
+        "generated {calls} calls, {events} events in {made:.2} s; peak {} MiB",
         before >> 10
     );
 
@@ -50,7 +47,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let peak = peak_kib()?;
     let rate = f64::from(u32::try_from(calls)?) / seconds;
     println!(
-        "judged in {seconds:.2} s of one processor ({elapsed:.2} s passed) = {rate:.0} calls/s; peak {} MiB",
+        "checked in {seconds:.2} s of CPU time ({elapsed:.2} s elapsed) = {rate:.0} calls/s; peak {} MiB",
         peak >> 10
     );
     let read_seconds = measure_reload(history)?;
@@ -83,10 +80,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
 }
 
 /// Saves the history to a file and loads it again. Returns the CPU time of the load, in seconds.
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.jsonl");
@@ -97,13 +91,13 @@ fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
     let again = load_history(&file)?;
     let seconds = cpu_seconds()? - cpu_start;
     println!(
-        "read {} events, {} MB, in {seconds:.2} s of one processor; peak {} MiB",
+        "read {} events, {} MB, in {seconds:.2} s of CPU time; peak {} MiB",
         again.events.len(),
         std::fs::metadata(&file)?.len() / 1_000_000,
         peak_kib()? >> 10
     );
     if again.events.len() != events {
-        return Err(format!("{events} events were written").into());
+        return Err(format!("the number of events read differs from the {events} written").into());
     }
     Ok(seconds)
 }

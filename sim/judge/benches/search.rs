@@ -25,10 +25,7 @@ const SEEDS: u64 = 12;
 /// Maximum time for one history, in seconds.
 const SECONDS_MAX: f64 = 30.0;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let mut passed = true;
     for unknown_percent in [0, 10, 20, 33] {
@@ -51,12 +48,12 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             }
             let kind = if wrong { "one wrong put" } else { "right" };
             println!(
-                "2,000 calls, {unknown_percent} % lost, {kind}: {decided} of {SEEDS} settled, {total:.1} s in all, \
+                "2,000 calls, {unknown_percent} % lost, {kind}: {decided} of {SEEDS} decided, {total:.1} s in all, \
                  {worst:.1} s at most, peak {} MiB",
                 peak_kib()? >> 10
             );
             if decided < SEEDS {
-                println!("not settled: {} of {SEEDS}", SEEDS - decided);
+                println!("undecided: {} of {SEEDS}", SEEDS - decided);
                 passed = false;
             }
             if worst > SECONDS_MAX {

@@ -78,7 +78,7 @@ fn two_holders() -> Verdict {
     check(&LockService, &history)
 }
 
-#[expect(clippy::print_stdout, reason = "an example shows what comes out")]
+#[expect(clippy::print_stdout, reason = "the example prints its result")]
 fn main() {
     let verdict = two_holders();
     println!("{}", verdict.sentence);

@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(
             clocks.reading_range(1, 10, 20),
             (10, 20),
-            "nothing is told of it"
+            "member 1 has no adjustments"
         );
         assert_eq!(clocks.reading_range(2, 10, 20), (10, 20));
         assert_eq!(clocks.reading_range(2, 1_500, 2_000), (2_050, 2_600));

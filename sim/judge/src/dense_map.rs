@@ -98,7 +98,8 @@ impl<T> DenseMap<T> {
                 break;
             }
             let (number, value) = first.remove_entry();
-            let slot = usize::try_from(number).expect("not above an index into the list");
+            let slot =
+                usize::try_from(number).expect("the key is at most an index into the vector");
             self.dense[slot] = Some(value);
         }
     }
@@ -109,7 +110,7 @@ impl<T> std::ops::Index<&u64> for DenseMap<T> {
 
     /// Returns the value for a key. Panics if the key is absent.
     fn index(&self, number: &u64) -> &T {
-        self.get(number).expect("the number has a value")
+        self.get(number).expect("the key is in the map")
     }
 }
 

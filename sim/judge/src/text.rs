@@ -45,8 +45,9 @@ impl Text {
         if text.len() > INTERNED_BYTES_MAX {
             return Text(ArcStr::from(text));
         }
-        let slots = u64::try_from(INTERN_SLOTS).expect("a small number");
-        let slot = usize::try_from(xxh3_64(text.as_bytes()) % slots).expect("below PLACES");
+        let slots = u64::try_from(INTERN_SLOTS).expect("the slot count fits in u64");
+        let slot =
+            usize::try_from(xxh3_64(text.as_bytes()) % slots).expect("a slot index fits in usize");
         SHARED.with_borrow_mut(|shared| {
             if shared.is_empty() {
                 shared.resize(INTERN_SLOTS, Text::default());

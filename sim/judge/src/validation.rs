@@ -130,7 +130,7 @@ impl EventValidator {
         if members == 0 || (1..=members).contains(&member) {
             return Ok(());
         }
-        let what = format!("member {member}: the header says that there are {members}, from 1");
+        let what = format!("unknown member {member}: the header declares members 1 to {members}");
         invalid("member", what)
     }
 
@@ -142,7 +142,7 @@ impl EventValidator {
             None => Ok(()),
             Some(member) => {
                 let what = format!(
-                    "a message of member {member}: the header says that there are {members}, from 1"
+                    "a message names unknown member {member}: the header declares members 1 to {members}"
                 );
                 invalid("messages", what)
             }
@@ -167,7 +167,9 @@ impl EventValidator {
             self.check_token(*call, *login)?;
         }
         if has_non_kv_op(op) {
-            let what = format!("the transaction of call {call} holds more than data calls");
+            let what = format!(
+                "the transaction of call {call} contains an operation other than put, get, delete or txn"
+            );
             return invalid("op", what);
         }
         if let Op::LeaseGrant { lease: 0, .. } | Op::Lock { lease: 0, .. } = **op {
@@ -193,11 +195,11 @@ impl EventValidator {
     fn check_token(&self, call: u64, login: u64) -> Result<(), InvalidEvent> {
         let what = match self.calls.get(&login) {
             Some(sent) if !sent.gives_token => {
-                format!("call {call} carries the token of call {login}, which is no login")
+                format!("call {call} carries the token of call {login}, which is not a login")
             }
             Some(sent) if sent.has_ended => return Ok(()),
             Some(_) | None => {
-                format!("call {call} carries the token of call {login} before that has ended")
+                format!("call {call} carries the token of call {login} before that call has ended")
             }
         };
         invalid("token", what)
@@ -206,9 +208,9 @@ impl EventValidator {
     /// Checks that the call has ended, because a JWT is signed using the call's response.
     fn on_signed(&mut self, signed: &Signed) -> Result<(), InvalidEvent> {
         let call = signed.call;
-        let sent = self.sent_call(call, "gives a signed token")?;
+        let sent = self.sent_call(call, "yields a JWT")?;
         if !sent.has_ended {
-            let what = format!("call {call} gives a signed token before it has ended");
+            let what = format!("call {call} yields a JWT before it has ended");
             return invalid("call", what);
         }
         sent.gives_token = true;
@@ -236,7 +238,7 @@ impl EventValidator {
         match self.proposals.insert(request_id, call) {
             Some(other) if other != call => {
                 let what =
-                    format!("request id {request_id} stands for call {other} and for call {call}");
+                    format!("request id {request_id} is used by both call {other} and call {call}");
                 invalid("request_id", what)
             }
             _ => Ok(()),
@@ -255,7 +257,7 @@ impl EventValidator {
         let named = applied.tokens.iter().map(|note| &note.login_index);
         if let Some(login) = named.clone().find(is_not_login) {
             let what = format!(
-                "index {} speaks of the token of index {login}, where no login was applied",
+                "entry {} refers to the token of index {login}, but no login was applied at that index",
                 applied.index
             );
             return invalid("tokens", what);
@@ -281,7 +283,7 @@ impl SentCall {
             return Ok(());
         }
         let sent_to = self.member;
-        let what = format!("n{member} says that it took call {call}, which was sent to n{sent_to}");
+        let what = format!("n{member} reports handling call {call}, which was sent to n{sent_to}");
         invalid("member", what)
     }
 }

@@ -281,7 +281,7 @@ pub fn outcome(outcome: &Outcome) -> String {
             format!("refused with {code} \"{}\"", message.escape_debug())
         }
         Outcome::Unknown { code, message } => {
-            format!("given up with {code} \"{}\"", message.escape_debug())
+            format!("indeterminate with {code} \"{}\"", message.escape_debug())
         }
     }
 }
@@ -290,8 +290,8 @@ pub fn outcome(outcome: &Outcome) -> String {
 pub fn tokens(notes: &[TokenNote]) -> String {
     let one = |note: &TokenNote| match note.refresh_count {
         0 => note.login_index.to_string(),
-        1 => format!("{} with 1 report of use", note.login_index),
-        count => format!("{} with {count} reports of use", note.login_index),
+        1 => format!("{} with 1 refresh", note.login_index),
+        count => format!("{} with {count} refreshes", note.login_index),
     };
     if notes.is_empty() {
         return "none".to_owned();
@@ -313,8 +313,8 @@ fn watched(watched: &Watched) -> String {
     let changes = if count == 1 { "change" } else { "changes" };
     let end = match &watched.ended {
         Some(reason) => format!("ended with \"{}\"", reason.escape_debug()),
-        None if watched.left => "left".to_owned(),
-        None => "broken off".to_owned(),
+        None if watched.left => "closed by the client".to_owned(),
+        None => "stream broken".to_owned(),
     };
     format!("{count} {changes}, {end}")
 }

@@ -28,7 +28,7 @@ const SEEDS: std::ops::RangeInclusive<u64> = 1..=50;
 const LEASE_S: i64 = 2;
 const JOBS_EACH: u32 = 5;
 
-#[expect(clippy::print_stdout, reason = "an example shows what comes out")]
+#[expect(clippy::print_stdout, reason = "the example prints its result")]
 fn main() {
     let is_fenced = std::env::args().nth(1).as_deref() == Some("fenced");
     match lost_job(is_fenced) {
@@ -46,7 +46,7 @@ fn lost_job(is_fenced: bool) -> Option<(u64, u32, u32)> {
         let run = std::thread::spawn(move || {
             Runtime::with_seed_and_config(seed, madsim::Config::default()).block_on(run(is_fenced))
         });
-        let (finished, counted) = run.join().expect("the simulation ends");
+        let (finished, counted) = run.join().expect("the simulation must not panic");
         // Only a counter that is too low shows a lost job. It can also be too high, because a job whose response was
         // lost is counted twice.
         if counted < finished {
@@ -78,7 +78,7 @@ async fn run(is_fenced: bool) -> (u32, u32) {
     handle.resume(paused);
     let mut finished = 0;
     for (_, work) in workers {
-        finished += work.await.expect("a worker comes to its end");
+        finished += work.await.expect("a worker must not panic");
     }
     let reader = handle.create_node().ip([10, 1, 0, 9].into()).build();
     let channel = etcd.channel();
@@ -86,7 +86,10 @@ async fn run(is_fenced: bool) -> (u32, u32) {
         let mut client = client(channel).await?;
         count(&mut client).await
     });
-    let counted = counted.await.expect("it reads").expect("etcd serves");
+    let counted = counted
+        .await
+        .expect("the reader must not panic")
+        .expect("etcd is available");
     (finished, counted)
 }
 
@@ -106,7 +109,7 @@ async fn count(client: &mut Client) -> Result<u32, Error> {
 
 /// Runs one worker. Returns the number of jobs for which it saw the counter update succeed.
 async fn work(channel: AnyChannel, is_fenced: bool) -> u32 {
-    let mut client = client(channel).await.expect("etcd serves");
+    let mut client = client(channel).await.expect("etcd is available");
     let mut finished = 0;
     while finished < JOBS_EACH {
         // Retry the job after any failure.

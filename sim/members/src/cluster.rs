@@ -60,7 +60,7 @@ impl Cluster {
     pub fn pace(mut self, heartbeat: Duration, election: Duration) -> Cluster {
         assert!(
             !heartbeat.is_zero() && election >= 5 * heartbeat,
-            "an election takes at least five heartbeats"
+            "the heartbeat must not be zero, and the election timeout must be at least five heartbeats"
         );
         (self.heartbeat, self.election) = (heartbeat, election);
         self

@@ -141,7 +141,9 @@ impl Members {
             .and_then(|at| usize::try_from(at).ok());
         let machine = index.and_then(|index| self.machines.get(index));
         let size = self.machines.len();
-        machine.unwrap_or_else(|| panic!("there is no member {member}: they are 1 to {size}"))
+        machine.unwrap_or_else(|| {
+            panic!("there is no member {member}: members are numbered 1 to {size}")
+        })
     }
 
     /// Cuts a member's power. Data that was not synced is lost. Does nothing if the member is already down.
@@ -247,7 +249,7 @@ fn boot(
 /// Waits until the cluster has a leader. If `root` holds a password, then creates the user `root` and enables auth.
 async fn prepare(channels: Vec<Channel>, root: Option<String>) {
     let mut channels = channels.iter().cycle().cloned();
-    let mut next_channel = || channels.next().expect("there is a member");
+    let mut next_channel = || channels.next().expect("a cluster has at least one member");
     let read = pb::RangeRequest {
         key: "\0".into(),
         ..pb::RangeRequest::default()

@@ -8,7 +8,7 @@
 
 #![expect(
     unsafe_code,
-    reason = "a symbol of libc is replaced, which cannot be said in safe Rust"
+    reason = "overriding a libc symbol is not possible in safe Rust"
 )]
 
 use std::ffi::{c_int, c_long, c_void};

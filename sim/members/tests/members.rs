@@ -38,14 +38,16 @@ fn on_seeds<F: Future<Output = ()> + 'static>(test: fn(Handle) -> F) {
                 }
             });
         };
-        std::thread::spawn(run).join().expect("it passes");
+        std::thread::spawn(run)
+            .join()
+            .expect("the test must pass with every seed");
     }
 }
 
 fn with_token<M>(message: M, token: &str) -> Request<M> {
     let mut request = Request::new(message);
     if !token.is_empty() {
-        let token = token.parse().expect("a header's value");
+        let token = token.parse().expect("a token is a valid header value");
         request.metadata_mut().insert("token", token);
     }
     request
@@ -69,7 +71,7 @@ async fn put(channel: AnyChannel, token: &str, value: &str) -> Result<(), Status
     let call = timeout(Duration::from_secs(8), async {
         KvClient::new(channel).put(with_token(request, token)).await
     });
-    let timed_out = |_| Status::deadline_exceeded("no answer");
+    let timed_out = |_| Status::deadline_exceeded("no response");
     call.await.map_err(timed_out)?.map(|_| ())
 }
 
@@ -81,7 +83,11 @@ async fn read(channel: AnyChannel, token: &str) -> Result<String, Status> {
     let response = KvClient::new(channel)
         .range(with_token(request, token))
         .await?;
-    let pair = response.into_inner().kvs.pop().expect("it was written");
+    let pair = response
+        .into_inner()
+        .kvs
+        .pop()
+        .expect("the key was written before");
     Ok(String::from_utf8_lossy(&pair.value).into_owned())
 }
 
@@ -96,7 +102,7 @@ async fn retry_until_ok<T, F: Future<Output = Result<T, Status>>>(call: impl Fn(
 }
 
 fn leader(etcd: &Members) -> u64 {
-    etcd.leader().expect("somebody leads")
+    etcd.leader().expect("the cluster has a leader")
 }
 
 #[test]

@@ -83,7 +83,7 @@ pub(crate) enum Command {
         all: bool,
         #[command(flatten)]
         seeds: SeedArgs,
-        #[arg(long, value_name = "P", help = profile_help("Runs the plans drawn from the seeds instead of scenarios"), value_parser = profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
+        #[arg(long, value_name = "P", help = profile_help("Runs generated plans of this profile instead of scenarios"), value_parser = profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
         profile: Option<Profile>,
         #[command(flatten)]
         server: SimulationOptions,
@@ -136,7 +136,7 @@ pub(crate) struct FuzzArgs {
     /// scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    #[arg(long, value_name = "P", help = profile_help("Kind of plans to draw"), value_parser = profile, default_value = "default")]
+    #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = profile, default_value = "default")]
     pub(crate) profile: Profile,
     /// Splits the seeds into N equal shards and runs shard I
     #[arg(long, value_name = "I/N", value_parser = shard)]
@@ -178,7 +178,7 @@ pub(crate) struct PlanArgs {
     /// Scenario to run if the argument is a seed
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
-    #[arg(long, value_name = "P", help = profile_help("Kind of plan to draw if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
+    #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<Profile>,
     /// Seed for a plan file [default: the plan's first pinned seed]
     #[arg(long, value_name = "N")]
@@ -251,9 +251,7 @@ fn model_names() -> String {
 
 fn model_help() -> String {
     let names = model_names();
-    format!(
-        "What other systems' histories are judged as, by default what their calls show: {names}"
-    )
+    format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
 }
 
 fn model(name: &str) -> Result<Object, String> {
@@ -309,8 +307,8 @@ fn shard(text: &str) -> Result<Shard, String> {
     let number = |text: &str| text.parse::<u64>().ok();
     match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
         Some((number, of)) if 1 <= number && number <= of => Ok(Shard { number, of }),
-        Some((number, of)) => Err(format!("there is no share {number} of {of}")),
-        None => Err("two numbers with / between them, such as 2/4".to_owned()),
+        Some((number, of)) => Err(format!("there is no shard {number} of {of}")),
+        None => Err("expected two numbers separated by /, such as 2/4".to_owned()),
     }
 }
 
@@ -325,7 +323,9 @@ const MINUTES_MAX: f64 = 100_000.0;
 fn minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|error| format!("{error}"))?;
     if !(0.0..=MINUTES_MAX).contains(&minutes) {
-        return Err(format!("0 to {MINUTES_MAX}, not {minutes}"));
+        return Err(format!(
+            "expected 0 to {MINUTES_MAX} minutes, got {minutes}"
+        ));
     }
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
@@ -424,11 +424,11 @@ mod tests {
         assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
         assert_eq!(shard("2/4"), Ok(Shard { number: 2, of: 4 }));
         for (wrong, why) in [
-            ("0/4", "there is no share 0 of 4"),
-            ("5/4", "there is no share 5 of 4"),
-            ("1/0", "there is no share 1 of 0"),
-            ("2", "two numbers with / between them, such as 2/4"),
-            ("a/b", "two numbers with / between them, such as 2/4"),
+            ("0/4", "there is no shard 0 of 4"),
+            ("5/4", "there is no shard 5 of 4"),
+            ("1/0", "there is no shard 1 of 0"),
+            ("2", "expected two numbers separated by /, such as 2/4"),
+            ("a/b", "expected two numbers separated by /, such as 2/4"),
         ] {
             assert_eq!(shard(wrong), Err(why.to_owned()));
         }

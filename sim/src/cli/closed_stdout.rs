@@ -4,7 +4,7 @@
 
 #![expect(
     unsafe_code,
-    reason = "the loader's list of functions and `fcntl` cannot be said in safe Rust"
+    reason = "`.init_array` and `fcntl` are not available in safe Rust"
 )]
 
 use std::sync::atomic::{AtomicBool, Ordering};

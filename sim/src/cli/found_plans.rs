@@ -80,7 +80,7 @@ fn write_or_remove(mut new: File, file: &Path, text: &str) -> io::Result<()> {
 fn text_with_header(plan: &Plan, origin: &str) -> String {
     let commit = COMMIT.map(|commit| format!(", commit {commit}"));
     let header = format!(
-        "{origin}{}, and made smaller. {}",
+        "{origin}{}, then minimised. {}",
         commit.unwrap_or_default(),
         plan.why
     );

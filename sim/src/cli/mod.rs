@@ -58,7 +58,7 @@ fn report_error(failure: &CommandError) -> u8 {
 }
 
 fn stdout_closed_error() -> CommandError {
-    CommandError::Usage("stdout is closed, so that no result could be told".to_owned())
+    CommandError::Usage("cannot print results: stdout is closed".to_owned())
 }
 
 /// Prints clap's own output (help and version to stdout, usage errors to stderr) and returns the exit code.

@@ -146,7 +146,7 @@ impl ResultsTable {
         let row = self
             .rows
             .last_mut()
-            .expect("pushed above if there was none");
+            .expect("a row was pushed above if the table was empty");
         row.seeds += 1;
         *row.verdicts.entry(run.verdict.word()).or_default() += 1;
         self.failed += u64::from(run.verdict != VerdictKind::Ok);
@@ -236,7 +236,7 @@ impl ResultsRow {
 }
 
 fn per_minute(count: u64, wall: Duration) -> f64 {
-    #[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+    #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
     let count = count as f64;
     if wall.is_zero() {
         0.0

@@ -70,7 +70,7 @@ impl ReportDirectory {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
             .find(|path| !path.exists())
-            .expect("there is always another number");
+            .expect("the sequence of file numbers is unbounded");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
             // The plan is copied, not moved, because the user may have edited this very file and be running it.
@@ -89,7 +89,7 @@ impl ReportDirectory {
         let names = std::iter::once(name.to_owned()).chain(names);
         let mut paths = names.map(|name| self.directory.join(format!("{name}.jsonl")));
         let path = paths.find(|path| !self.written.contains(path));
-        let path = path.expect("there is always another number");
+        let path = path.expect("the sequence of file numbers is unbounded");
         self.written.insert(path.clone());
         path
     }

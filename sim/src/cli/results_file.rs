@@ -165,7 +165,7 @@ fn open_locked(path: &Path) -> io::Result<File> {
         Ok(()) => Ok(file),
         Err(TryLockError::Error(error)) => Err(with_path(path)(error)),
         Err(TryLockError::WouldBlock) => {
-            let problem = io::Error::other("another session writes its results there");
+            let problem = io::Error::other("locked by another fuzz session");
             Err(with_path(path)(problem))
         }
     }
@@ -253,7 +253,7 @@ mod tests {
         for error in errors {
             let message = error.to_string();
             assert!(
-                message.ends_with("runs.jsonl: another session writes its results there"),
+                message.ends_with("runs.jsonl: locked by another fuzz session"),
                 "{message}"
             );
         }

@@ -7,9 +7,9 @@ const MESSAGES = 500, LINE = 44;
 const kinds = {
   "app": ["append", "done"], "app-resp": ["append response", "unknown"], "app-reject": ["append rejection", "refused"],
   "heartbeat": ["heartbeat", "unknown"], "heartbeat-resp": ["heartbeat response", "unknown"],
-  "pre-vote": ["pre-vote request", "login"], "pre-vote-resp": ["pre-vote", "login"], "pre-vote-reject": ["pre-vote refusal", "refused"],
-  "vote": ["vote request", "login"], "vote-resp": ["vote", "login"], "vote-reject": ["vote refusal", "refused"],
-  "snap": ["snapshot", "fault"], "prop": ["forwarded proposal", "leads"], "timeout-now": ["leadership handover", "login"],
+  "pre-vote": ["pre-vote request", "login"], "pre-vote-resp": ["pre-vote", "login"], "pre-vote-reject": ["pre-vote rejection", "refused"],
+  "vote": ["vote request", "login"], "vote-resp": ["vote", "login"], "vote-reject": ["vote rejection", "refused"],
+  "snap": ["snapshot", "fault"], "prop": ["forwarded proposal", "leads"], "timeout-now": ["leadership transfer", "login"],
   "read-index": ["read index", "leads"], "read-index-resp": ["read index response", "leads"],
 };
 const messages = [];
@@ -25,16 +25,16 @@ messages.sort((a, b) => a.sent - b.sent);
 const span = (a, b) => a === b ? `${a}` : `${a} to ${b}`;
 // An append carries the index of the entry before its first one. Show the range of entries that it contains instead.
 const indices = m => m.kind === "app" && m.entries ? span(m.index + 1, m.index + m.entries) : m.index || "";
-const became = m => m.lost !== null ? `lost: ${m.lost}` : m.arrived === null ? "under way at the end" : s(m.arrived);
+const became = m => m.lost !== null ? `lost: ${m.lost}` : m.arrived === null ? "in flight at the end" : s(m.arrived);
 const messageCells = m => [s(m.sent), became(m), "n" + m.from, "n" + m.to, m.name, m.term, indices(m), m.entries || "", m.commit || ""];
 const messageHeads = ["sent", "arrived", "from", "to", "message", "term", "index", "entries", "committed"];
-const told = m => m.told ??= `n${m.from} to n${m.to}: ${messageHeads.map((h, i) => i === 2 || i === 3 ? "" : `${h}: ${messageCells(m)[i]}`).filter(x => x).join("   ")}`;
+const describe = m => m.description ??= `n${m.from} to n${m.to}: ${messageHeads.map((h, i) => i === 2 || i === 3 ? "" : `${h}: ${messageCells(m)[i]}`).filter(x => x).join("   ")}`;
 const arrows = id("arrows"), ink = arrows.getContext("2d");
 let visible = [], lines = [], chosen = null;
 id("talk").hidden = !messages.length;
 id("silent").hidden = !!messages.length;
-id("silent").textContent = d.messages ? "The members sent each other nothing."
-  : "This history does not tell which messages the members sent each other. Those of earlier versions and of real clusters never do.";
+id("silent").textContent = d.messages ? "The members exchanged no messages."
+  : "This history does not record messages between members. Histories from earlier versions and from real clusters never do.";
 
 // Lists the lost appends and snapshots, which explain why a member lagged. Each button zooms to its messages.
 function missed(inSpan) {
@@ -59,7 +59,7 @@ function drawMessages() {
   const wanted = id("find-message").value.toLowerCase(), beats = id("heartbeats").checked;
   const inSpan = messages.filter(m => m.sent <= to && (m.arrived ?? m.sent) >= from);
   missed(inSpan);
-  visible = inSpan.filter(m => (beats || !m.beats) && (!wanted || told(m).toLowerCase().includes(wanted)));
+  visible = inSpan.filter(m => (beats || !m.beats) && (!wanted || describe(m).toLowerCase().includes(wanted)));
   const many = visible.length > MESSAGES;
   id("fit").hidden = !many;
   id("count").textContent = `${visible.length.toLocaleString("en")} message${visible.length === 1 ? "" : "s"} from ${s(from)} to ${s(to)}`
@@ -105,7 +105,7 @@ function pointed(event) {
   return found;
 }
 function choose(message) {
-  chosen = message; id("message").textContent = message ? told(message) : "";
+  chosen = message; id("message").textContent = message ? describe(message) : "";
   drawArrows(visible.length > MESSAGES ? [] : visible);
 }
 // Selects the next (`by` = 1) or previous (`by` = -1) visible message.
@@ -117,7 +117,7 @@ function step(by) {
 arrows.onwheel = canvas.onwheel; arrows.onpointerdown = canvas.onpointerdown;
 arrows.onpointermove = event => {
   if (drag) canvas.onpointermove(event);
-  else { const message = pointed(event) || chosen; id("message").textContent = message ? told(message) : ""; }
+  else { const message = pointed(event) || chosen; id("message").textContent = message ? describe(message) : ""; }
 };
 arrows.onclick = event => choose(pointed(event));
 id("heartbeats").onchange = id("find-message").oninput = drawMessages;

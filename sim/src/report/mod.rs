@@ -57,7 +57,7 @@ pub fn page_with_plan(
     plan: Option<&str>,
 ) -> String {
     let content = PageContent::of(history, verdict, again, plan);
-    let data = serde_json::to_string(&content).expect("it holds nothing that JSON lacks");
+    let data = serde_json::to_string(&content).expect("the page content can be serialised as JSON");
     let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
     // Escape `<`, so that a value containing `</script>` cannot end the data element.
     page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)

@@ -456,8 +456,8 @@ fn run_checker(history: &History, brief: bool) -> Judgement {
         match thread.spawn_scoped(scope, || check(history)) {
             Ok(handle) => handle
                 .join()
-                .unwrap_or_else(|_| failed("the judge panicked; see stderr".to_owned())),
-            Err(error) => failed(format!("no thread for the judge: {error}")),
+                .unwrap_or_else(|_| failed("the checker panicked; see stderr".to_owned())),
+            Err(error) => failed(format!("cannot start the checker thread: {error}")),
         }
     })
 }

@@ -52,12 +52,12 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     assert!(can_shrink(&first), "{}", first.verdict.sentence);
     let property = first.verdict.property.clone();
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST));
-    let MinimisedPlan { plan, run, .. } = shrunk.expect("it fails each time");
+    let MinimisedPlan { plan, run, .. } = shrunk.expect("the failure is reproducible");
     assert_eq!(run.verdict.property, property);
     assert_eq!(plan.bug.as_deref(), Some("nested-txn-unchecked/a"));
     let [alice] = &plan.clients[..] else {
         panic!(
-            "one client is enough: {}",
+            "expected exactly one client: {}",
             gatehouse_clients::plan::text(&plan)
         );
     };
@@ -66,7 +66,11 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
         .iter()
         .map(|step| format!("{:?}", step.op))
         .collect();
-    assert_eq!(steps.len(), 2, "a login and a transaction: {steps:#?}");
+    assert_eq!(
+        steps.len(),
+        2,
+        "expected only a login and a transaction: {steps:#?}"
+    );
     assert!(plan.faults.is_empty());
     // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
     let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();

@@ -72,7 +72,7 @@ fn fuzzing_finds_every_v2_anomaly_when_members_check_auth_locally() {
             return;
         }
     }
-    panic!("not within 500 seeds: {missing:?}");
+    panic!("anomalies not found within 500 seeds: {missing:?}");
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     let plan = Path::new(line["plan"].as_str().unwrap());
     assert!(
         plan.starts_with(report.path()),
-        "a planted bug is no real find"
+        "the plan for a planted bug must be saved in the report directory"
     );
     let replay = ["replay", plan.to_str().unwrap(), "--format", "json"];
     let again = simulate(report.path(), &replay);

@@ -1,10 +1,7 @@
 //! Tests of the command-line interface that scripts rely on: exit codes, JSON fields and error messages for invalid
 //! input.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 mod batch;
 mod fuzzing;
@@ -563,5 +560,9 @@ fn unusable_report_directory_is_rejected_before_any_run() {
         assert_eq!(stdout(&output), "", "{arguments:?}");
     }
     let left: Vec<_> = std::fs::read_dir(report.path()).unwrap().collect();
-    assert_eq!(left.len(), 1, "nothing is left of the trial: {left:?}");
+    assert_eq!(
+        left.len(),
+        1,
+        "the write test of the report directory must leave no files: {left:?}"
+    );
 }

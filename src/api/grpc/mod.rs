@@ -116,7 +116,7 @@ macro_rules! method {
 /// written out in the optional second block.
 macro_rules! unary_service {
     ($service:ident, $pb:ident::$server:ident::$protocol:ident { $($call:ident $rpc:literal ($request:ident) $response:ident;)* } $({ $($other:item)* })?) => {
-        #[doc = concat!("Answers etcd's calls of `", stringify!($protocol), "`.")]
+        #[doc = concat!("gRPC implementation of etcd's service `", stringify!($protocol), "`.")]
         #[derive(Clone)]
         struct $service(Arc<Api>);
 

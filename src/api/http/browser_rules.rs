@@ -41,14 +41,14 @@ pub(super) async fn enforce_browser_rules(
     next: Next,
 ) -> Response {
     if !secure && !allows(&rules.hosts, host(&request)) {
-        let text = "This name is not one of --host-whitelist. Add it there, or use TLS: without either, any web page could reach \
-                    the member through a browser (CVE-2018-5702).\n";
+        let text = "The requested host name is not in --host-whitelist. Add it there or use TLS. Without this check, any web \
+         page could reach the member through a browser (CVE-2018-5702).\n";
         return plain(StatusCode::MISDIRECTED_REQUEST, text);
     }
     let origin = allowed_origin(&rules, request.headers());
     let headers = request.headers();
     if origin.is_none() && headers.contains_key(header::ORIGIN) && is_websocket(headers) {
-        let text = "This page is not one of --cors.\n";
+        let text = "The origin of this request is not allowed by --cors.\n";
         return plain(StatusCode::FORBIDDEN, text);
     }
     let mut response = match *request.method() {

@@ -125,7 +125,7 @@ async fn report(
                 }
             }
         };
-        writeln!(lines, "{line}").expect("a text takes everything");
+        writeln!(lines, "{line}").expect("writing to a String cannot fail");
     }
     if status != StatusCode::OK {
         return plain(status, lines);

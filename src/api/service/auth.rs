@@ -286,7 +286,7 @@ impl Api {
     ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
             (header, Applied::Done) => Ok(Some(header)),
-            (_, other) => unreachable!("an auth change was answered with {other:?}"),
+            (_, other) => unreachable!("unexpected result for an auth change: {other:?}"),
         }
     }
 

@@ -127,7 +127,7 @@ impl Call {
         let user = self.user.get().map(UserName::as_str).unwrap_or_default();
         let error = match result {
             Ok(message) => {
-                debug!(rpc = self.rpc, user, request_id = self.id, "answered");
+                debug!(rpc = self.rpc, user, request_id = self.id, "call succeeded");
                 return Ok(message);
             }
             Err(error) => error,
@@ -137,9 +137,9 @@ impl Call {
             if request_id.is_empty() {
                 request_id = generate_id().to_string();
             }
-            error!(rpc = self.rpc, user, request_id, %error, "failed");
+            error!(rpc = self.rpc, user, request_id, %error, "call failed with an internal error");
         } else {
-            debug!(rpc = self.rpc, user, request_id, %error, "refused");
+            debug!(rpc = self.rpc, user, request_id, %error, "call rejected");
         }
         Err(CallFailure { error, request_id })
     }

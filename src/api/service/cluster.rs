@@ -109,7 +109,7 @@ impl Api {
     ) -> Result<(pb::ResponseHeader, Vec<pb::Member>), ApiError> {
         let (header, applied) = self.write(call, Op::Member(op)).await?;
         let Applied::Members(members) = applied else {
-            unreachable!("a change of the members was answered with {applied:?}")
+            unreachable!("unexpected result for a membership change: {applied:?}")
         };
         let members = members.iter();
         let members = members.map(|(id, member)| member_record_to_pb(*id, member));

@@ -54,10 +54,10 @@ pub(crate) enum RequestError {
     #[error("unknown method")]
     UnknownMethod,
     /// A `RangeStream` request asks for an order other than ascending by key.
-    #[error("an answer in parts cannot be sorted")]
+    #[error("RangeStream does not support custom sort orders")]
     StreamSorted,
     /// A `RangeStream` request has a revision filter.
-    #[error("an answer in parts cannot be filtered")]
+    #[error("RangeStream does not support revision filters")]
     StreamFiltered,
     /// An election request lacks the `leader` field.
     #[error("\"leader\" field must be provided")]

@@ -136,7 +136,7 @@ impl Api {
                 Err("alarm activated: CORRUPT".to_owned())
             }
             HealthCheck::NonLearner if self.is_learner() => {
-                Err("the member has no vote yet".to_owned())
+                Err("the member is a learner".to_owned())
             }
             HealthCheck::SerializableRead => self.check_read(&self.node.view()),
             HealthCheck::LinearizableRead => {

@@ -42,7 +42,7 @@ impl Api {
             .write(call, Op::Put(request::put_from_pb(message)))
             .await?;
         let Applied::Put(prev_kv) = applied else {
-            unreachable!("a put was answered with {applied:?}")
+            unreachable!("unexpected result for a put: {applied:?}")
         };
         Ok(response::put_response(header, prev_kv))
     }
@@ -60,7 +60,7 @@ impl Api {
             )
             .await?;
         let Applied::DeleteRange(deleted) = applied else {
-            unreachable!("a deletion was answered with {applied:?}")
+            unreachable!("unexpected result for a delete: {applied:?}")
         };
         Ok(response::delete_range_response(header, deleted))
     }
@@ -86,7 +86,7 @@ impl Api {
             .write(call, Op::Txn(request::txn_from_pb(message)?))
             .await?;
         let Applied::Txn(done) = applied else {
-            unreachable!("a transaction was answered with {applied:?}")
+            unreachable!("unexpected result for a transaction: {applied:?}")
         };
         Ok(response::txn_response(header, done))
     }

@@ -24,7 +24,7 @@ impl Api {
         let op = Op::LeaseGrant(LeaseGrant { id, ttl });
         let (header, applied) = self.write(call, op).await?;
         let Applied::LeaseGranted(LeaseGrant { id, ttl }) = applied else {
-            unreachable!("a grant was answered with {applied:?}")
+            unreachable!("unexpected result for a lease grant: {applied:?}")
         };
         Ok(pb::LeaseGrantResponse {
             header: Some(header),
@@ -52,7 +52,7 @@ impl Api {
     ) -> Result<pb::LeaseKeepAliveResponse, ApiError> {
         let (header, applied) = self.write(call, Op::LeaseRenew(message.id)).await?;
         let Applied::LeaseRenewed(ttl) = applied else {
-            unreachable!("a renewal was answered with {applied:?}")
+            unreachable!("unexpected result for a lease renewal: {applied:?}")
         };
         Ok(pb::LeaseKeepAliveResponse {
             header: Some(header),

@@ -201,7 +201,10 @@ impl DeletedRanges {
                 break;
             }
             let known = known.clone();
-            let known_end = self.0.remove(&known).expect("it was just found");
+            let known_end = self
+                .0
+                .remove(&known)
+                .expect("the interval was just found in the map");
             start = start.min(known);
             end = end.max(known_end);
         }

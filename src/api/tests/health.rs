@@ -67,7 +67,7 @@ async fn metric(at: usize, name: &str) -> f64 {
         let (found, value) = line.rsplit_once(' ')?;
         (found == name).then(|| value.parse().unwrap())
     });
-    value.unwrap_or_else(|| panic!("no {name} in:\n{text}"))
+    value.unwrap_or_else(|| panic!("metric {name} not found in:\n{text}"))
 }
 
 #[test]

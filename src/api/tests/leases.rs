@@ -26,7 +26,7 @@ impl TestClient {
         let response = responses
             .message()
             .await?
-            .expect("one answer for one message");
+            .expect("each keep-alive request gets one response");
         assert_eq!(response.id, id);
         Ok(response.ttl)
     }
@@ -59,7 +59,10 @@ fn lease_lives_while_renewed_and_expires_afterwards() {
             clients.push(cluster.client(at).with("token", &token));
         }
         let granted = clients[0].grant(0, 1).await.unwrap();
-        assert_eq!(granted.ttl, 2, "no lease is shorter than an election");
+        assert_eq!(
+            granted.ttl, 2,
+            "the minimum lease TTL is longer than an election timeout"
+        );
         let lease = clients[1].grant(7, 4).await.unwrap().id;
         assert_eq!(lease, 7);
         clients[2].put_leased("leased", lease).await.unwrap();

@@ -117,7 +117,7 @@ fn wrong_password_and_unknown_user_both_cost_a_hash_comparison() {
             );
             assert!(
                 start.elapsed() >= Duration::from_millis(80),
-                "{name} was not compared"
+                "the login of {name} failed too quickly to include a hash comparison"
             );
         }
     });

@@ -1,7 +1,10 @@
 //! Tests of complete members in a simulation, driven through their gRPC services. They reproduce races that would occur
 //! only rarely in real time.
 
-#![expect(clippy::unwrap_used, reason = "a story that cannot go on fails")]
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test should fail when one of its steps fails"
+)]
 
 mod health;
 mod http;

@@ -63,7 +63,7 @@ fn range_stream_chunks_equal_range_despite_concurrent_writes() {
             root.set("k31", "late").await.unwrap();
             let mut count = 1;
             while let Some(next) = next_chunk(&mut chunks).await {
-                assert_eq!(all.header, None, "only the last part has one");
+                assert_eq!(all.header, None, "only the last chunk has a header");
                 all.kvs.extend(next.kvs);
                 all = pb::RangeResponse {
                     kvs: all.kvs,
@@ -72,7 +72,10 @@ fn range_stream_chunks_equal_range_despite_concurrent_writes() {
                 count += 1;
             }
             assert_eq!(count, expected_chunks);
-            assert!(all == whole.into_inner(), "the parts are another answer");
+            assert!(
+                all == whole.into_inner(),
+                "the combined chunks differ from the Range response"
+            );
             root.set("k31", &value).await.unwrap();
         }
     });

@@ -29,7 +29,7 @@ fn lagging_member_waits_until_it_has_applied_the_tokens_login() {
             write.await.unwrap().unwrap();
             assert!(
                 start.elapsed() >= Duration::from_secs(1),
-                "nothing was waited for"
+                "the calls returned before the member was reconnected"
             );
         });
     }

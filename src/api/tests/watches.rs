@@ -47,7 +47,10 @@ impl WatchStreamClient {
 
     async fn next(&mut self) -> pb::WatchResponse {
         let response = timeout(Duration::from_secs(5), self.responses.message()).await;
-        response.expect("an answer in time").unwrap().unwrap()
+        response
+            .expect("a watch response arrives within 5 seconds")
+            .unwrap()
+            .unwrap()
     }
 
     /// Returns the next `count` events, as `key=value` for a put and `-key` for a delete. A previous value is appended
@@ -322,7 +325,7 @@ fn leaderless_member_rejects_calls_and_ends_streams_requiring_a_leader() {
         let ended = timeout(Duration::from_secs(10), watcher.responses.message()).await;
         let no_leader = Some((14, "etcdserver: no leader"));
         assert_eq!(
-            error_code_and_text(&ended.expect("it ends in time")),
+            error_code_and_text(&ended.expect("the stream ends within 10 seconds")),
             no_leader
         );
         plain_watcher.assert_no_response().await;

@@ -85,7 +85,7 @@ impl HttpArgs {
     pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
         let listen_addresses = |flag, urls: &[HttpUrl]| {
             if !secured && urls.iter().any(|url| url.secure) {
-                let reason = "https:// needs it in --listen-client-urls as well";
+                let reason = "https:// requires an https:// URL in --listen-client-urls as well";
                 return Err(ArgsError::new(flag, joined(urls), reason));
             }
             let to_address = |(address, url): (_, &HttpUrl)| HttpAddress {

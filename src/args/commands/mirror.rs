@@ -186,7 +186,7 @@ impl MirrorArgs {
             )?,
             position_key: match self.position {
                 Some(key) if key.is_empty() => {
-                    return Err(ArgsError::new("position", key, "a key has a name"));
+                    return Err(ArgsError::new("position", key, "must not be empty"));
                 }
                 Some(key) => key,
                 None => format!("{POSITION_KEY_PREFIX}{}", self.prefix),
@@ -216,7 +216,7 @@ fn cluster_connection(
         }
         (false, None) if client_certificate.is_none() => None,
         (false, _) => {
-            let reason = "certificates are for https://";
+            let reason = "certificate flags require https://";
             return Err(ArgsError::new(flag, joined(urls), reason));
         }
     };

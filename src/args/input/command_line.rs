@@ -22,7 +22,7 @@ pub(super) fn parse_flags(
         let Some((name, value)) = split_flag(&word) else {
             return match words.peek() {
                 None if word == "--" => Ok(given),
-                Some(_) if word == "--" => Err(usage_error("no words may stand behind '--'")),
+                Some(_) if word == "--" => Err(usage_error("no arguments are allowed after '--'")),
                 _ => Err(positional_argument_error(&word, given.last())),
             };
         };
@@ -81,7 +81,7 @@ fn is_known_flag(word: &OsStr) -> bool {
 /// Returns the clap "error" that prints the help or the version.
 fn help_or_version(argument: &str) -> clap::Error {
     let parsed = Args::command().try_get_matches_from(["gatehouse", argument]);
-    parsed.expect_err("it prints and ends")
+    parsed.expect_err("clap reports help and version requests as errors")
 }
 
 /// Returns the error for a flag that is not in the table. That includes the help flags, which etcd gets from Go's
@@ -102,7 +102,7 @@ fn positional_argument_error(word: &OsStr, before: Option<&FlagInput>) -> clap::
             if flag.value == FlagType::Bool && FlagType::Bool.normalise(&word).is_ok() =>
         {
             usage_error(format!(
-                "the value of '--{name}' must stand behind '=', as in --{name}={word}"
+                "the value of '--{name}' must follow '=', as in --{name}={word}"
             ))
         }
         _ => unexpected_argument(&word),

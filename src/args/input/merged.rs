@@ -27,9 +27,9 @@ impl MergedFlags {
                     && other.name != given.name
                 {
                     let (one, two) = (other.label(), given.label());
-                    return Err(
-                        given.to_error(&format!("{one} and {two} are the same: give one of them"))
-                    );
+                    return Err(given.to_error(&format!(
+                        "{one} and {two} are the same flag: give only one of them"
+                    )));
                 }
                 from_source.insert(given.flag.name, given);
             }

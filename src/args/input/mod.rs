@@ -49,19 +49,19 @@ pub(crate) fn read(
         let ignored = from_environment.iter().chain(&from_command_line);
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
         warnings.extend(format_warning(
-            "a configuration file stands for all flags and variables; without effect",
+            "ignoring flags and variables because a configuration file is given",
             ignored.map(FlagInput::label),
         ));
         MergedFlags::new([given])?
     } else {
         warnings.extend(format_warning(
-            "variables that are for no flag",
+            "ignoring unknown variables",
             unknown_variables,
         ));
         MergedFlags::new([from_environment, from_command_line])?
     };
     warnings.extend(format_warning(
-        "taken without effect",
+        "ignoring flags that have no effect",
         merged.ignored_flags()?,
     ));
     let args = arguments::parse(&merged)?;

@@ -88,7 +88,7 @@ fn usage_error_names_the_problem_and_its_source() {
         ("m1", "unexpected argument 'm1' found"),
         ("--name=a restore", "unexpected argument 'restore' found"),
         ("---name=a", "unexpected argument '---name' found"),
-        ("-- --name=a", "no words may stand behind '--'"),
+        ("-- --name=a", "no arguments are allowed after '--'"),
         (
             "--name",
             "a value is required for '--name' but none was supplied",
@@ -99,11 +99,11 @@ fn usage_error_names_the_problem_and_its_source() {
         ),
         (
             "--client-cert-auth true",
-            "the value of '--client-cert-auth' must stand behind '=', as in --client-cert-auth=true",
+            "the value of '--client-cert-auth' must follow '=', as in --client-cert-auth=true",
         ),
         (
             "--corrupt-check-time=1m --experimental-corrupt-check-time=2m",
-            "--corrupt-check-time and --experimental-corrupt-check-time are the same: give one of them",
+            "--corrupt-check-time and --experimental-corrupt-check-time are the same flag: give only one of them",
         ),
         (
             "--discovery=https://discovery.example/secret",
@@ -115,7 +115,7 @@ fn usage_error_names_the_problem_and_its_source() {
         ),
         (
             "--listen-peer-urls=http://me:secret@localhost:1",
-            "invalid value for '--listen-peer-urls': no user and no password may stand in it",
+            "invalid value for '--listen-peer-urls': must not contain a user name or password",
         ),
         (
             "--feature-gates=Speed=true",
@@ -172,9 +172,9 @@ fn ignored_flags_and_unknown_variables_produce_warnings() {
     assert_eq!(
         warnings("--max-wals=7 --snapshot", &[("ETCD_PRE_VOTE", "false")]),
         [
-            "taken without effect: --max-wals (the journal reuses its file), \
+            "ignoring flags that have no effect: --max-wals (the journal reuses its file), \
           ETCD_PRE_VOTE (pre-vote is always on), \
-          --snapshot (etcd takes and ignores it as well)"
+          --snapshot (etcd also ignores this flag)"
         ]
     );
     let environment = [
@@ -184,15 +184,17 @@ fn ignored_flags_and_unknown_variables_produce_warnings() {
     ];
     assert_eq!(
         warnings("", &environment),
-        ["variables that are for no flag: ETCD_ROOT_PASSWORD, ETCD_VERSION"]
+        ["ignoring unknown variables: ETCD_ROOT_PASSWORD, ETCD_VERSION"]
     );
     assert_eq!(
         warnings(
             "--feature-gates=InitialCorruptCheck=true,SetMemberLocalAddr=true",
             &[]
         ),
-        ["taken without effect: --feature-gates=SetMemberLocalAddr \
-          (the system chooses the address that a member calls from)"]
+        [
+            "ignoring flags that have no effect: --feature-gates=SetMemberLocalAddr \
+          (the operating system chooses the source address of peer connections)"
+        ]
     );
 }
 
@@ -223,7 +225,7 @@ fn config_file_overrides_all_flags_and_variables() {
     assert_eq!(
         read.warnings,
         [
-            "a configuration file stands for all flags and variables; without effect: ETCD_NAME, --data-dir"
+            "ignoring flags and variables because a configuration file is given: ETCD_NAME, --data-dir"
         ]
     );
 }

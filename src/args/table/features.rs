@@ -7,7 +7,7 @@ use super::value::FlagType::{Bool, Duration, Text};
 
 const LEASE_CHECKPOINT_REASON: &str = "every member always knows the remaining time of leases";
 const HASH_CHECK_REASON: &str =
-    "members compare all their data, as often as --corrupt-check-time says";
+    "members compare all their data at the interval of --corrupt-check-time";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[Flag] = &[
@@ -39,7 +39,7 @@ pub(super) const GATES: &[Flag] = &[
     renamed("LeaseCheckpointPersist", SINCE_6, "experimental-enable-lease-checkpoint-persist"),
     renamed("StopGRPCServiceOnDefrag", SINCE_6, "experimental-stop-grpc-service-on-defrag"),
     renamed("TxnModeWriteWithSharedBuffer", SINCE_6, "experimental-txn-mode-write-with-shared-buffer"),
-    ignored("SetMemberLocalAddr", SINCE_6, Bool, &["false"], "the system chooses the address that a member calls from"),
+    ignored("SetMemberLocalAddr", SINCE_6, Bool, &["false"], "the operating system chooses the source address of peer connections"),
     ignored("AllAlpha", SINCE_6, Bool, &["false"], "features are switched on by their names"),
     ignored("AllBeta", SINCE_6, Bool, &["true", "false"], "features are switched on by their names"),
 ];

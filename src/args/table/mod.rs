@@ -54,5 +54,5 @@ pub(crate) fn other_flags_help() -> String {
     let others = flags().filter(|flag| !matches!(flag.support, FlagSupport::Supported));
     let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support);
     let lines: String = others.map(line).collect();
-    format!("Other flags, with the releases of etcd, from 3.4 on, that have them:\n{lines}")
+    format!("Other flags, with the etcd releases (from 3.4 on) that have them:\n{lines}")
 }

@@ -5,7 +5,7 @@ use super::value::FlagType::{Any, Count, Text};
 
 const V2_DEPRECATION_REASON: &str = "the server never discards v2 data because of this flag";
 const PROXY_REASON: &str = "only --proxy would use it";
-const IGNORED_BY_ETCD: &str = "etcd takes and ignores it as well";
+const IGNORED_BY_ETCD: &str = "etcd also ignores this flag";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[Flag] = &[

@@ -4,7 +4,7 @@ use super::flag::{ALL, BEFORE_4, Flag, SINCE_5, SINCE_6, ignored, rejected, rena
 use super::value::FlagType::{Bool, Count, List, Text};
 
 const SEPARATE_CA_ADVICE: &str =
-    "every certificate of the authority is accepted; use a separate authority";
+    "every certificate signed by the trusted CA is accepted; use a separate CA";
 const SAN_CHECK_REASON: &str = "the server never compares a member's certificate with its address";
 
 #[rustfmt::skip]

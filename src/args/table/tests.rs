@@ -29,7 +29,11 @@ fn supported_flags_match_clap_arguments() {
 fn flag_names_are_unique_and_aliases_resolve() {
     let mut names = BTreeSet::new();
     for flag in flags() {
-        assert!(names.insert(flag.name), "{} stands there twice", flag.name);
+        assert!(
+            names.insert(flag.name),
+            "flag {} is listed twice",
+            flag.name
+        );
         let found = find(flag.name).expect(flag.name);
         assert!(
             !matches!(found.support, FlagSupport::AliasOf(_)),
@@ -101,6 +105,9 @@ fn flags_document_matches_flag_table() {
     if !document.ends_with(&tables) {
         let made = project.join("target/flags.md");
         std::fs::write(&made, tables).unwrap();
-        panic!("docs/flags.md must end with what {} holds", made.display());
+        panic!(
+            "docs/flags.md is out of date: it must end with the contents of {}",
+            made.display()
+        );
     }
 }

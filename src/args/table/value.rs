@@ -64,10 +64,10 @@ fn normalise_urls(text: &str) -> Result<String, String> {
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
     let urls = urls.join(",");
     if urls.contains('@') {
-        return Err("no user and no password may stand in it".to_owned());
+        return Err("must not contain a user name or password".to_owned());
     }
     if urls.contains(char::is_control) {
-        return Err("no control character may stand in it".to_owned());
+        return Err("must not contain control characters".to_owned());
     }
     Ok(urls)
 }

@@ -58,7 +58,7 @@ impl AutoCompactor {
                 Ok(()) => schedule.done(self.clock.mono(), revision),
                 Err(reason) => {
                     let retry = schedule.sample_interval();
-                    tracing::warn!(revision, %reason, ?retry, "not compacted; it is tried again");
+                    tracing::warn!(revision, %reason, ?retry, "automatic compaction failed; will retry");
                 }
             }
         }

@@ -64,7 +64,7 @@ impl CorruptionChecker {
         if reports.is_inconclusive() && !was_inconclusive {
             tracing::warn!(
                 index = reports.index,
-                "members have different data, and too few have answered to say who is right"
+                "corruption check is inconclusive: members have different data, and too few responded to form a quorum"
             );
             return true;
         }
@@ -77,11 +77,11 @@ impl CorruptionChecker {
             tracing::error!(
                 member = format!("{id:016x}"),
                 index = reports.index,
-                "its data differs from that of other members: raising the CORRUPT alarm"
+                "member's data differs from that of other members: raising the CORRUPT alarm"
             );
             let deadline = Instant::now() + self.node.config().request_timeout();
             if let Err(reason) = self.node.raise_alarm(id, alarm, deadline).await {
-                tracing::warn!(%reason, "the alarm may be lost: it is raised again with the next comparison");
+                tracing::warn!(%reason, "failed to raise the CORRUPT alarm; will retry at the next corruption check");
             }
         }
         false
@@ -104,7 +104,7 @@ impl CorruptionChecker {
                             tracing::warn!(
                                 answered = reports.digests.len(),
                                 voters = reports.voters.len(),
-                                "not ready: waiting for a majority to compare data with"
+                                "not ready: waiting for a quorum to respond to the initial corruption check"
                             );
                         }
                         CorruptionStatus::Diverged(others) => {

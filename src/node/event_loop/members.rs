@@ -22,8 +22,8 @@ const READY_TENTHS: u64 = 9;
 impl EventLoop {
     /// Appends a membership change as leader, unless another change is pending or the cluster's health forbids it.
     pub(super) fn append_change(&mut self, entry: &Bytes) -> AppendResult {
-        let command = entry::decode(entry).expect("what is not to be decoded is not proposed");
-        let change = conf_change(&command.op).expect("only changes come here");
+        let command = entry::decode(entry).expect("only decodable entries are proposed");
+        let change = conf_change(&command.op).expect("the caller passes only membership changes");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.
         let is_removed = self.applier.state.is_removed(self.raft.raft.id);

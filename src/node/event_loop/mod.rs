@@ -262,7 +262,7 @@ impl EventLoop {
             }
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
-                tracing::debug!(%reason, "raft refused a message");
+                tracing::debug!(%reason, "raft rejected a message");
             }
         }
         self.check_log()

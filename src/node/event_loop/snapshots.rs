@@ -26,7 +26,7 @@ impl EventLoop {
                 self.metrics.snapshots.observe(time);
             }
             if let Err(reason) = self.raft.step(message) {
-                tracing::debug!(%reason, "raft refused a snapshot");
+                tracing::debug!(%reason, "raft rejected a snapshot");
             }
             self.check_log()?;
             if self.raft.snap().is_none() {

@@ -129,6 +129,6 @@ pub fn first_start_peer_router(cluster_id: u64) -> Router {
 }
 
 fn unavailable_response() -> HttpResponse {
-    Status::unavailable("the member waits for others before its first start")
+    Status::unavailable("the member is waiting for its peers before its first start")
         .into_http::<axum::body::Body>()
 }

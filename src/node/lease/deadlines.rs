@@ -195,6 +195,10 @@ mod tests {
         deadlines.applied(seconds(300), 7, record(1000, 700, 1));
         assert_eq!(checkpoints(&deadlines, 599), []);
         assert_eq!(checkpoints(&deadlines, 600), [(7, 400)]);
-        assert_eq!(checkpoints(&deadlines, 1000), [], "it is due");
+        assert_eq!(
+            checkpoints(&deadlines, 1000),
+            [],
+            "an expired lease needs no checkpoint"
+        );
     }
 }

@@ -33,7 +33,7 @@ impl PeerConnectionLog {
                 self.warn_once(
                     peer,
                     end.message().to_owned(),
-                    "refuses this member, trying again",
+                    "peer rejects this member, trying again",
                 );
             }
             _ => self.unreachable(
@@ -46,7 +46,7 @@ impl PeerConnectionLog {
     /// Logs that the peer cannot be reached.
     pub(super) fn unreachable(&mut self, peer: &str, reason: String) {
         self.is_rejected = false;
-        self.warn_once(peer, reason, "cannot be reached, trying again");
+        self.warn_once(peer, reason, "peer cannot be reached, trying again");
     }
 
     fn warn_once(&mut self, peer: &str, reason: String, what: &str) {

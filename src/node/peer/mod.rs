@@ -368,7 +368,7 @@ impl PeerTransport {
             tracing::info!(peer = to, index, "sending a snapshot");
             let outcome = transfer.run().await;
             if let Err(reason) = &outcome {
-                tracing::warn!(peer = to, index, %reason, "the snapshot did not arrive");
+                tracing::warn!(peer = to, index, %reason, "snapshot transfer failed");
             }
             let complete = outcome.is_ok();
             // Fails only when the member has stopped.

@@ -43,8 +43,8 @@ pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 /// Returns the error message that a member of cluster `want` sends to a member of cluster `got`.
 pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     format!(
-        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; who joins a running cluster starts with \
-         --initial-cluster-state existing, on an empty data directory"
+        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; to join a running cluster, start with \
+         --initial-cluster-state existing and an empty data directory"
     )
 }
 
@@ -258,7 +258,9 @@ impl PeerServiceInner {
     /// have been applied here yet.
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
-            return Err(Status::failed_precondition("the sender is no other member"));
+            return Err(Status::failed_precondition(
+                "the sender has the same member id as the receiver",
+            ));
         }
         if self.view.get().state.is_removed(id) {
             return Err(Status::failed_precondition(REMOVED));

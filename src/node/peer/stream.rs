@@ -139,7 +139,7 @@ impl PeerStream {
                 }
                 Err(error_chain(&status))
             }
-            Err(_) => Err("no answer in time".to_owned()),
+            Err(_) => Err("timed out opening the stream".to_owned()),
         }
     }
 
@@ -208,6 +208,6 @@ async fn end_of(responses: &mut Streaming<RaftFrame>) -> Option<Status> {
 pub(super) fn encode(message: &Message) -> Bytes {
     message
         .write_to_bytes()
-        .expect("a message is smaller than protobuf's 2 GiB, and a Vec takes it all")
+        .expect("a raft message is below protobuf's 2 GiB limit, and writing to a Vec cannot fail")
         .into()
 }

@@ -136,7 +136,7 @@ impl SnapshotInbox {
             Ok(()) => {}
             // The sender sent an invalid row; this store is intact.
             Err(refused @ StorageError::NotARow) => {
-                tracing::warn!(reason = %refused, "a snapshot is refused");
+                tracing::warn!(reason = %refused, "rejected an invalid snapshot");
                 self.discard(storage)?;
                 return Ok(SnapshotPartResult::refused());
             }

@@ -36,7 +36,7 @@ pub async fn restore(
     let (storage, loaded, _) = opened?;
     assert!(
         loaded.created,
-        "whoever restores makes sure that nothing is lost"
+        "the caller must ensure that the disk is empty before a restore"
     );
     blocking(|| storage.restore(backup, &members))?;
     disk.barrier().await.map_err(MemberError::Disk)

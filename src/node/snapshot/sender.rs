@@ -23,11 +23,11 @@ pub(in crate::node) enum TransferError {
     Call(#[from] tonic::Status),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the receiver refused it")]
+    #[error("the receiver rejected the snapshot")]
     Refused,
-    #[error("the receiver wants part {0}, which does not exist")]
+    #[error("the receiver requested part {0}, which does not exist")]
     NoSuchPart(u64),
-    #[error("the receiver wants the same parts again and again")]
+    #[error("the receiver keeps requesting the same parts")]
     NoProgress,
 }
 

@@ -73,14 +73,18 @@ impl ConsistencyObserver {
 impl Observer for ConsistencyObserver {
     fn observe(&self, event: ObservedEvent<'_>) {
         if let ObservedEvent::Compared { index, equal } = event {
-            assert!(equal, "what is derived at index {index} is stale");
+            assert!(equal, "derived state at index {index} is stale");
         }
         if let ObservedEvent::Installed { meta } = event {
             let mut history = self.0.lock().unwrap();
             history.installed += 1;
             let index = meta.applied_index;
             let digest = history.digests.get(&index);
-            assert_eq!(digest, Some(&meta.digest), "the snapshot of index {index}");
+            assert_eq!(
+                digest,
+                Some(&meta.digest),
+                "digest of the snapshot at index {index}"
+            );
         }
         if let ObservedEvent::Applied {
             command,

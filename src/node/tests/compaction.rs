@@ -48,7 +48,9 @@ fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
         );
         assert!(2 * at_end <= 3 * after_ten, "{writes} × {bytes}");
         let (after_ten, at_end) = sizes(Retention::Everything, writes, bytes);
-        eprintln!("and where everything is kept {after_ten} and {at_end}");
+        eprintln!(
+            "without compaction: {after_ten} bytes after ten minutes, {at_end} after an hour"
+        );
         assert!(2 * at_end > 3 * after_ten, "{writes} × {bytes}");
     }
 }

@@ -50,7 +50,7 @@ fn diverged_member_raises_corrupt_alarm_and_its_removal_unblocks_writes() {
             corrupt(&cluster, corrupted).await;
             let deadline = Instant::now() + TIMEOUT;
             while corrupt_members(&other).is_empty() {
-                assert!(Instant::now() < deadline, "nobody notices");
+                assert!(Instant::now() < deadline, "the corruption was not detected");
                 sleep(Duration::from_millis(20)).await;
             }
             assert_eq!(corrupt_members(&other), [corrupted]);
@@ -71,7 +71,7 @@ fn diverged_member_raises_corrupt_alarm_and_its_removal_unblocks_writes() {
             assert!(disarmed.unwrap().result.is_ok());
             let deadline = Instant::now() + TIMEOUT;
             while corrupt_members(&other).is_empty() {
-                assert!(Instant::now() < deadline, "nobody notices any more");
+                assert!(Instant::now() < deadline, "the alarm was not raised again");
                 sleep(Duration::from_millis(20)).await;
             }
 
@@ -100,7 +100,10 @@ fn diverged_member_fails_startup_check_and_stops() {
             corrupt(&cluster, corrupted).await;
             let deadline = Instant::now() + TIMEOUT;
             while cluster.failure(corrupted).is_none() {
-                assert!(Instant::now() < deadline, "it goes on");
+                assert!(
+                    Instant::now() < deadline,
+                    "the diverged member did not stop"
+                );
                 sleep(Duration::from_millis(20)).await;
             }
             let failure = cluster.failure(corrupted).unwrap();

@@ -371,7 +371,7 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
                 assert!(named || !is_refused, "{description}: {text}");
                 assert!(
                     files != **intact,
-                    "{description}: nothing changed, and refused: {text}"
+                    "{description}: unchanged files were rejected: {text}"
                 );
                 tallies[kind].refused += 1;
             }
@@ -385,7 +385,7 @@ fn start_on_damaged_files_fails_or_recovers_all_data() {
     eprintln!("seed {SEED}, {MUTATIONS} mutations");
     let (progress, progress_receiver) = mpsc::channel();
     let fuzzer = std::thread::spawn(move || fuzz(&progress));
-    let mut last = "the sound life".to_owned();
+    let mut last = "the run on undamaged files".to_owned();
     loop {
         match progress_receiver.recv_timeout(TIMEOUT) {
             Ok(description) => last = description,
@@ -395,11 +395,14 @@ fn start_on_damaged_files_fails_or_recovers_all_data() {
     }
     let tallies = fuzzer.join().unwrap_or_else(|_| panic!("{last}: failed"));
     for (kind, DamageCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
-        eprintln!("{kind}: {refused} refused, {served} without harm");
+        eprintln!("{kind}: {refused} rejected, {served} recovered");
         assert!(refused + served > 0, "{kind} was never tried");
     }
     let refused: u64 = tallies.iter().map(|tally| tally.refused).sum();
-    assert!(refused > MUTATIONS / 4, "damage must be noticed: {refused}");
+    assert!(
+        refused > MUTATIONS / 4,
+        "too few mutations were detected: {refused}"
+    );
 }
 
 fn open_error(files: &DataFiles) -> StorageError {

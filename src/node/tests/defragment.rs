@@ -104,6 +104,9 @@ fn power_cut_during_defragmentation_loses_no_data() {
             // follow.
             operations += 1 + operations / 20;
         }
-        assert!(cut > 20, "only {cut} cuts fell into it");
+        assert!(
+            cut > 20,
+            "only {cut} power cuts interrupted a defragmentation"
+        );
     });
 }

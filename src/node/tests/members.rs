@@ -108,7 +108,7 @@ fn remaining_member_commits_alone_after_leader_removes_itself() {
             propose_until_ok(&node, Op::Member(MemberOp::Remove(leader))).await;
             let deadline = Instant::now() + TIMEOUT;
             while cluster.failure(leader).is_none() {
-                assert!(Instant::now() < deadline, "it stays");
+                assert!(Instant::now() < deadline, "the removed leader did not stop");
                 sleep(Duration::from_millis(20)).await;
             }
             let failure = cluster.failure(leader).unwrap();
@@ -171,7 +171,7 @@ fn down_member_blocks_other_membership_changes_but_can_be_removed() {
         cluster.restart(down);
         let deadline = Instant::now() + TIMEOUT;
         while cluster.failure(down).is_none() {
-            assert!(Instant::now() < deadline, "it stays");
+            assert!(Instant::now() < deadline, "the removed member did not stop");
             sleep(Duration::from_millis(20)).await;
         }
     });
@@ -205,6 +205,6 @@ fn lagging_member_follows_a_leader_missing_from_its_membership() {
     let led_by_new_member = led_by_new_member.load(Ordering::Relaxed);
     assert!(
         led_by_new_member > 0,
-        "it always knew its leader, which proves little"
+        "the new member never became leader, so the test did not cover its case"
     );
 }

@@ -55,11 +55,7 @@ async fn stream_error_after(client: &mut PeerClient<Channel>, frame: RaftFrame) 
     let answer = timeout(Duration::from_secs(2), responses.message())
         .await
         .ok()?;
-    Some(
-        answer
-            .expect_err("a stream that goes on sends nothing")
-            .code(),
-    )
+    Some(answer.expect_err("an open stream sends no frames").code())
 }
 
 fn frame(message: &Message) -> RaftFrame {
@@ -210,7 +206,7 @@ fn forwarded_proposal_is_accepted_only_in_its_own_term() {
         let mut accepted = async |term| {
             let response = client.propose(request(term)).await.unwrap().into_inner();
             let [entry] = &response.entries[..] else {
-                panic!("one entry, one answer: {response:?}");
+                panic!("expected one result for one entry: {response:?}");
             };
             entry.accepted
         };

@@ -16,7 +16,7 @@ fn single_member_serves_immediately_and_after_restart() {
         write(&node, "k", "v").await.unwrap();
         assert!(
             began.elapsed() < Duration::from_millis(100),
-            "it waited for an election"
+            "the only member waited for an election timeout"
         );
         cluster.crash(1);
         cluster.restart(1);
@@ -38,7 +38,7 @@ fn proposals_at_every_member_are_applied_everywhere() {
                     .unwrap();
                 assert!(
                     node.view().applied_index() >= outcome.index,
-                    "answered before published"
+                    "the write was acknowledged before its view was published"
                 );
             }
         }
@@ -298,7 +298,7 @@ fn disk_failure_stops_the_member_and_fails_pending_requests() {
         sleep(Duration::from_millis(10)).await;
         assert!(
             cluster.failure(leader).is_some(),
-            "the member must say why it stopped"
+            "the member must report why it stopped"
         );
         assert_eq!(write(&node, "k", "3").await, Err(NodeError::Stopped));
         let deadline = Instant::now() + TIMEOUT;

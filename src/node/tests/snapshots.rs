@@ -87,7 +87,7 @@ fn proposal_covered_by_a_snapshot_fails_at_once_with_unknown_outcome() {
         assert!(cluster.observer.installed() > 0);
         assert!(
             took < Duration::from_secs(7),
-            "it was told before its time was over: {took:?}"
+            "the proposal must fail before its deadline, but took {took:?}"
         );
         let node = cluster.node(follower).await;
         assert_eq!(read(&node, "waiting").as_deref(), Some(&b"1"[..]));
@@ -120,5 +120,5 @@ fn snapshot_install_is_atomic_under_power_cuts() {
         });
     }
     let installed = installed.load(std::sync::atomic::Ordering::SeqCst);
-    assert!(installed > 40, "{installed} installs prove little");
+    assert!(installed > 40, "only {installed} snapshots were installed");
 }

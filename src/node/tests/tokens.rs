@@ -76,11 +76,14 @@ impl ActiveToken<'_> {
         loop {
             let node = self.cluster.node(at).await;
             let view = node.view();
-            assert!(view.state.token(&self.key).is_some(), "a used token died");
+            assert!(
+                view.state.token(&self.key).is_some(),
+                "a token expired although it was in use"
+            );
             if view.state.token(other).is_none() {
                 return Instant::now();
             }
-            assert!(start.elapsed() < 10 * TTL, "an idle token lives for ever");
+            assert!(start.elapsed() < 10 * TTL, "an idle token did not expire");
             if Instant::now() >= self.next {
                 self.members.rotate_left(1);
                 self.cluster

@@ -193,8 +193,15 @@ fn installed_snapshot_equals_the_senders_state() {
     assert_eq!(requested_part(&pair.receive(announcement)), 1);
     let before = pair.to.image().unwrap();
     let (message, parts) = pair.finish(&offer, 1);
-    assert!(parts > 10, "{parts} parts make no series");
-    assert_eq!(pair.to.image().unwrap(), before, "staged is not installed");
+    assert!(
+        parts > 10,
+        "only {parts} parts; the test needs more than 10"
+    );
+    assert_eq!(
+        pair.to.image().unwrap(),
+        before,
+        "staging must not change the state"
+    );
     let image = pair.install(&message);
     assert_eq!(image, pair.from.image().unwrap());
     assert_eq!(image, pair.to.image().unwrap());
@@ -349,7 +356,10 @@ fn idle_transfer_is_dropped_by_sender_and_receiver() {
         pair.offers.tick(10);
         pair.inbox.tick(RECEIVER_STATE, &pair.to).unwrap();
     }
-    assert!(pair.offers.lowest_index().is_some(), "it is being sent");
+    assert!(
+        pair.offers.lowest_index().is_some(),
+        "an offer is kept while it is being sent"
+    );
     assert!(pair.receive(part(&offer, 2)).progress.refused);
     pair.offers.ended(RECEIVER, offer.id, false);
     for _ in 0..150 {

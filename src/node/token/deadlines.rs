@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(poll_until(&mut deadlines, 10_000), Some(7));
         assert!(
             !deadlines.set_leader_term(Some(2)),
-            "the same term is no news"
+            "the same term is not a change"
         );
         assert_eq!(poll_until(&mut deadlines, 10_100), Some(7));
         assert!(deadlines.set_leader_term(Some(4)));

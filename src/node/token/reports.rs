@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(
             next(&mut reports, 0),
             [0_u64; 0],
-            "what is gone is forgotten"
+            "a deleted token is not reported later"
         );
     }
 

@@ -32,7 +32,8 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
         return Ok(());
     }
     let mut status = Status::failed_precondition(format!(
-        "the member has version {other}, and the cluster has version {cluster}: install that one, or a later one"
+        "the member has version {other}, and the cluster has version {cluster}: upgrade the member to the \
+         cluster's version or a later one"
     ));
     put(CLUSTER_VERSION_KEY, cluster, status.metadata_mut());
     Err(status)
@@ -46,7 +47,10 @@ pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {
     let value = MetadataValue::try_from(version.to_string());
-    metadata.insert(name, value.expect("digits and dots"));
+    metadata.insert(
+        name,
+        value.expect("a version consists of digits and dots, which are valid in metadata"),
+    );
 }
 
 fn get(name: &str, metadata: &MetadataMap) -> Option<Version> {

@@ -56,7 +56,7 @@ impl VersionKeeper {
         {
             return None;
         }
-        tracing::info!(from = %state.version(), to = %lowest, "every member understands a higher version");
+        tracing::info!(from = %state.version(), to = %lowest, "raising the cluster version: all members support a higher one");
         let (pending, proposal) = self.proposer.begin(Op::ClusterVersion(lowest));
         self.raising = Some(pending);
         Some(proposal)

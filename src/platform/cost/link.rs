@@ -29,7 +29,10 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn new(bytes_per_second: u64) -> Link {
-        assert!(bytes_per_second > 0, "a link carries something");
+        assert!(
+            bytes_per_second > 0,
+            "the bandwidth of a link must be positive"
+        );
         Link {
             bytes_per_second,
             busy_until: Arc::default(),

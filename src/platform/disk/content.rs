@@ -35,9 +35,10 @@ impl SimFileContent {
         if len == 0 {
             return false;
         }
-        let within = usize::try_from(rng.below(len as u64)).expect("less than a block");
+        let within =
+            usize::try_from(rng.below(len as u64)).expect("the offset is less than the block size");
         // The mask is never 0, so the byte always changes.
-        let bits = u8::try_from(rng.below(255) + 1).expect("1 to 255");
+        let bits = u8::try_from(rng.below(255) + 1).expect("the mask is between 1 and 255");
         self.durable[start + within] ^= bits;
         if let Some(byte) = self.visible.get_mut(start + within) {
             *byte ^= bits;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// Advice for the operator of a member whose data is lost or damaged, for use in error messages. Restarting the member
 /// with its old identity is unsafe, because it would have lost its votes and the entries that it acknowledged.
-pub const REPLACE: &str = "remove the member from its cluster, add it anew, and start it with an empty data directory and \
+pub const REPLACE: &str = "remove the member from its cluster, add it again, and start it with an empty data directory and \
                            --initial-cluster-state existing";
 
 /// Number of leading bytes that are checked to detect a blank file. They include redb's magic number.
@@ -132,8 +132,7 @@ fn reject_blank(backend: &FileBackend) -> io::Result<()> {
         return Ok(());
     }
     let message = format!(
-        "the file has {len} bytes and begins with zeros, so it has lost what it held; restore it, or \
-         {REPLACE}"
+        "the file has {len} bytes and begins with zeros, so its contents are lost; restore it, or {REPLACE}"
     );
     Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }

@@ -37,7 +37,10 @@ fn is_zero(backend: &impl StorageBackend, from: u64, to: u64) -> io::Result<bool
     let mut at = from;
     while at < to {
         let bytes = CHUNK_BYTES.min(to - at);
-        chunk.resize(usize::try_from(bytes).expect("a chunk is small"), 0);
+        chunk.resize(
+            usize::try_from(bytes).expect("the chunk size fits in usize"),
+            0,
+        );
         backend.read(at, &mut chunk)?;
         if chunk.iter().any(|byte| *byte != 0) {
             return Ok(false);

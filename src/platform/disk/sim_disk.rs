@@ -485,7 +485,7 @@ impl SimDiskState {
         let mut changed = 0;
         for _ in 0..count {
             let at = self.fault_rng.below(self.used_blocks().max(1) as u64);
-            let mut at = usize::try_from(at).expect("there are as many blocks in memory");
+            let mut at = usize::try_from(at).expect("the block count fits in usize");
             for file in &mut self.files {
                 if at < file.space.count() {
                     changed += usize::from(file.corrupt_block(at, &mut self.fault_rng));
@@ -523,10 +523,9 @@ impl SimDiskState {
     /// Makes the sealed changes with a sequence number below `until` durable. Another barrier may already have done so.
     fn make_durable(&mut self, until: u64) {
         while self.first_sealed < until {
-            let sealed = self
-                .sealed
-                .pop_front()
-                .expect("batches leave the queue here or in a crash, which changes the epoch");
+            let sealed = self.sealed.pop_front().expect(
+                "only this loop and a crash, which changes the epoch, remove sealed changes",
+            );
             self.first_sealed += 1;
             let (file, mut batch) = match sealed {
                 SealedChange::Writes(file, batch) => (file, batch),
@@ -572,7 +571,10 @@ fn position(offset: u64) -> io::Result<usize> {
 }
 
 fn offset_too_large() -> io::Error {
-    io::Error::new(io::ErrorKind::FileTooLarge, "beyond the address space")
+    io::Error::new(
+        io::ErrorKind::FileTooLarge,
+        "the file offset exceeds the address space",
+    )
 }
 
 fn power_cut() -> io::Error {

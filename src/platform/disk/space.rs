@@ -55,7 +55,7 @@ impl AllocatedBlocks {
     pub(super) fn start_of(&self, nth: usize) -> usize {
         let used = self.used.iter().enumerate().filter(|(_, used)| **used);
         let block = used.map(|(block, _)| block).nth(nth);
-        block.expect("there are as many") * BLOCK
+        block.expect("nth is less than the number of allocated blocks") * BLOCK
     }
 }
 

@@ -101,7 +101,10 @@ impl Channel {
         counts_progress: bool,
         tls: Option<ClientTls>,
     ) -> Channel {
-        assert!(!addresses.is_empty(), "a server is reached somewhere");
+        assert!(
+            !addresses.is_empty(),
+            "a channel needs at least one address"
+        );
         Channel(Arc::new(ChannelInner {
             addresses,
             options,

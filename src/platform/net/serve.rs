@@ -233,13 +233,13 @@ async fn serve_tls(
 /// The reason why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
-    #[error("no TLS handshake in time")]
+    #[error("TLS handshake timed out")]
     HandshakeTimeout,
     #[error("TLS: {0}")]
     Tls(#[from] std::io::Error),
     #[error(transparent)]
     ProtocolDetection(std::io::Error),
-    #[error("HTTP/1.1 is not spoken here")]
+    #[error("HTTP/1.1 is not enabled on this listener")]
     Http1,
     #[error(transparent)]
     Http(#[from] hyper::Error),

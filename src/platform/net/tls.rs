@@ -163,7 +163,7 @@ impl TlsMaterial {
             .map_err(|cause| failed(&cause))?;
         let builder = if verify_server {
             let authority = self.authority;
-            let missing_ca = || failed(&"no authority to check servers with");
+            let missing_ca = || failed(&"no CA certificate is configured to verify servers");
             let roots = Arc::new(authority.ok_or_else(missing_ca)?);
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider());
             let verifier = verifier
@@ -237,7 +237,7 @@ impl TlsPemData {
 
 #[expect(
     deprecated,
-    reason = "no post-quantum key exchange; what has it draws chance that no simulation controls"
+    reason = "ring has no post-quantum key exchange, but providers that do use randomness outside the simulation's control"
 )]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())

@@ -42,7 +42,7 @@ fn unary_and_streaming_calls_keep_order_on_lossy_network() {
             assert_eq!(
                 responses.message().await.unwrap(),
                 None,
-                "half-close ends it"
+                "a half-close ends the response stream"
             );
         });
     }

@@ -51,7 +51,7 @@ fn offset_shifts_only_the_wall_clock_of_one_member() {
         sleep_ms(1_000).await;
         assert!(
             (ahead() + 4.0).abs() < 0.01,
-            "drift shows in the time of day as well"
+            "drift also affects the wall clock"
         );
     });
 }

@@ -115,7 +115,11 @@ fn timeout_is_indeterminate_in_partition_but_unsent_before_connect() {
             .unwrap_err();
         assert_eq!(status.code(), Code::DeadlineExceeded);
         assert!(!is_unsent(&status));
-        assert_eq!(server.probe.finished(), 2, "it was executed");
+        assert_eq!(
+            server.probe.finished(),
+            2,
+            "the timed-out call was executed"
+        );
 
         let mut fresh = super::fixture::client(None);
         let status = with_deadline(Duration::ZERO, item(0, 0), |request| fresh.echo(request))

@@ -45,7 +45,7 @@ fn injected_write_errors_occur_n_times_and_change_nothing() {
         sim.heal();
         backend.write(0, &[4]).unwrap();
         let _again = disk.backend().unwrap();
-        assert!(!sim.has_failed(), "a new boot has seen nothing yet");
+        assert!(!sim.has_failed(), "a new boot resets the failure flag");
     });
 }
 
@@ -60,7 +60,11 @@ fn failed_sync_persists_some_sectors_and_later_sync_adds_none() {
             backend.write(0, &[1; 1_024]).unwrap();
             let failed = backend.sync_data().unwrap_err();
             assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
-            assert_eq!(content(&backend)[..1_024], [1; 1_024], "memory has it");
+            assert_eq!(
+                content(&backend)[..1_024],
+                [1; 1_024],
+                "reads still see the unsynced write"
+            );
             // The next sync succeeds but does not persist the lost sectors.
             backend.sync_data().unwrap();
             disk.barrier().await.unwrap();
@@ -121,7 +125,7 @@ fn barrier_on_stalled_disk_waits_for_resume_or_power_cut() {
 fn bit_rot_corrupts_only_written_blocks_and_survives_crash() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        assert_eq!(sim.rot(3), 0, "there is nothing to rot");
+        assert_eq!(sim.rot(3), 0, "an empty disk has no bytes to corrupt");
         assert!(!sim.is_rotten());
         let (disk, backend) = one_block(&sim).await;
         // A hole has no allocated blocks, so it cannot be corrupted.
@@ -155,6 +159,9 @@ fn scheduled_power_cut_wakes_waiters() {
         assert!(backend.sync_data().is_err());
         waiting.await.unwrap();
         assert!(sim.has_no_power());
-        assert!(sim.has_unsynced(), "it failed inside a commit");
+        assert!(
+            sim.has_unsynced(),
+            "the power failed in the middle of a commit"
+        );
     });
 }

@@ -71,23 +71,23 @@ fn crash_keeps_all_writes_before_a_barrier_and_a_prefix_of_later_syncs() {
             backend.sync_data().unwrap();
             put(&backend, 3, 1);
             sim.crash();
-            assert!(
-                backend.len().is_err(),
-                "a handle from before the crash is dead"
-            );
+            assert!(backend.len().is_err(), "a crash invalidates open handles");
 
             let backend = disk.backend().unwrap();
             let kept: Vec<u8> = (0..4).map(|block| byte(&backend, block)).collect();
-            assert_eq!(kept[0], 1, "behind a barrier");
+            assert_eq!(kept[0], 1, "a write followed by a barrier is durable");
             if kept[2] == 1 {
                 let mut first = [0; BLOCK];
                 backend.read(offset(1), &mut first).unwrap();
                 assert_eq!(
                     first, [1; BLOCK],
-                    "a batch survives only behind a whole one"
+                    "a batch survives only if the previous one is complete"
                 );
             }
-            assert!(kept[3] == 0 || kept[2] == 1, "the open batch comes last");
+            assert!(
+                kept[3] == 0 || kept[2] == 1,
+                "unsynced writes survive only if the synced ones do"
+            );
             kept
         }));
     }
@@ -109,7 +109,7 @@ fn barrier_waits_only_for_synced_writes_and_fails_on_power_cut() {
         disk.barrier().await.unwrap();
         assert!(
             start.elapsed() < Duration::from_micros(10),
-            "nothing to wait for"
+            "a barrier without pending syncs returns immediately"
         );
 
         put(&backend, 0, 1);
@@ -133,7 +133,10 @@ fn barrier_waits_only_for_synced_writes_and_fails_on_power_cut() {
         tokio::time::sleep(Duration::from_millis(500)).await;
         sim.cut_power();
         assert!(waiting.await.unwrap().is_err());
-        assert!(disk.barrier().await.is_err(), "nobody has opened it again");
+        assert!(
+            disk.barrier().await.is_err(),
+            "barriers fail until the disk is reopened"
+        );
 
         let backend = disk.backend().unwrap();
         assert_eq!(byte(&backend, 1), 1, "a killed process loses nothing");
@@ -160,7 +163,10 @@ fn power_is_cut_after_n_operations_and_counters_match() {
         assert_eq!(after.syncs - before.syncs, 1);
         assert_eq!(after.bytes - before.bytes, BLOCK as u64);
         sim.crash();
-        assert!(disk.backend().unwrap().len().is_ok(), "the fuse is gone");
+        assert!(
+            disk.backend().unwrap().len().is_ok(),
+            "the scheduled power cut happens only once"
+        );
     });
 }
 

@@ -102,7 +102,10 @@ fn without_keepalive_a_silent_fault_hangs_the_call_until_reset() {
             let mut waiting = client.clone();
             let mut call = tokio::spawn(async move { waiting.echo(item(0, 10)).await });
             let waited = timeout(Duration::from_secs(60), &mut call).await;
-            assert!(waited.is_err(), "{fault:?}: nothing told the client");
+            assert!(
+                waited.is_err(),
+                "{fault:?}: the call must hang without keepalive"
+            );
 
             channel.reset();
             let start = Instant::now();

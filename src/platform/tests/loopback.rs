@@ -58,7 +58,11 @@ async fn all_call_types_work_over_loopback_and_server_stops_on_signal() {
     stop.send_replace(true);
     server.await.unwrap();
     assert_eq!((probe.started(), probe.finished()), (4, 3));
-    assert_eq!(probe.abandoned(), 1, "the call that was late");
+    assert_eq!(
+        probe.abandoned(),
+        1,
+        "only the call that timed out is cancelled"
+    );
     let refused = client.echo(item(0, 0)).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable);
     assert!(is_unsent(&refused), "{refused}");

@@ -96,6 +96,6 @@ fn call_reported_as_unsent_during_shutdown_was_never_executed() {
     }
     assert!(
         retried_or_refused > 0,
-        "no call met the stop; the story is vacuous"
+        "no call overlapped with the stop, so the test proves nothing"
     );
 }

@@ -38,7 +38,7 @@ where
     };
     run_on_new_thread(seed, config, machine, Box::new(test));
     let result = slot.lock().unwrap().take();
-    result.expect("a story that ended has told its result")
+    result.expect("a finished test has stored its result")
 }
 
 fn run_on_new_thread(

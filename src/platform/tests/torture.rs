@@ -65,7 +65,7 @@ impl ExpectedRows {
         let known = rows.keys().all(|row| {
             self.acknowledged.contains_key(row) || in_flight[..prefix].iter().any(|(r, _)| r == row)
         });
-        assert!(known, "a row nobody wrote");
+        assert!(known, "the database contains a row that was never written");
         self.acknowledged = rows;
     }
 }
@@ -174,7 +174,10 @@ fn rows_acknowledged_after_the_barrier_survive_power_cuts() {
     }
     let sum = |field: fn(&CrashTestOutcome) -> usize| outcomes.iter().map(field).sum::<usize>();
     let (in_flight, kept) = (sum(|o| o.in_flight), sum(|o| o.in_flight_kept));
-    assert!(sum(|o| o.acknowledged) > 1_000, "the torture did little");
+    assert!(
+        sum(|o| o.acknowledged) > 1_000,
+        "too few rows were acknowledged for a meaningful test"
+    );
     assert!(kept > 0, "no crash kept a commit in flight");
     assert!(kept < in_flight, "no crash lost a commit in flight");
 }

@@ -82,10 +82,7 @@ impl SimClock {
     pub(super) fn wall(&self) -> SystemTime {
         let elapsed = self.elapsed();
         let state = self.state();
-        let began = state
-            .anchor
-            .expect("asking for the elapsed time has set the anchor")
-            .began;
+        let began = state.anchor.expect("elapsed() has set the anchor").began;
         let shift = Duration::from_millis(state.offset_ms.unsigned_abs());
         let exact = began + elapsed;
         let shifted = if state.offset_ms < 0 {

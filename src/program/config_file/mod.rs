@@ -30,7 +30,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
                 }
             }
             (_, Some(_)) => {
-                let reason = format!("keys must stand below '{}'", entry.key);
+                let reason = format!("'{}' must contain nested keys", entry.key);
                 return Err(file.error(entry.location, &reason));
             }
             (_, None) => given.extend(file.flag_input(entry, file.top_level_flag(entry)?)?),
@@ -73,7 +73,7 @@ impl ConfigFilePath {
     /// belongs in a block.
     fn top_level_flag<'e>(&self, entry: &'e YamlEntry) -> Result<Option<&'e str>, String> {
         if let Some(block) = blocks::containing_block(&entry.key) {
-            let reason = format!("'{}' belongs below '{block}'", entry.key);
+            let reason = format!("'{}' must be nested under '{block}'", entry.key);
             return Err(self.error(entry.location, &reason));
         }
         Ok(match entry.key.as_str() {

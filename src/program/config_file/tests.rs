@@ -141,9 +141,12 @@ fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
     }
     let prefix = "cannot read the configuration file FILE";
     for (bytes, reason) in [
-        (&b"name: m\xFC\n"[..], "it is no text in UTF-8 or UTF-16"),
-        (b"\xFF\xFEn", "it looks like UTF-16, and is not"),
-        (b"\xFF\xFE\x00\xD8", "it looks like UTF-16, and is not"),
+        (&b"name: m\xFC\n"[..], "it is not valid UTF-8 or UTF-16"),
+        (b"\xFF\xFEn", "it looks like UTF-16 but is not valid UTF-16"),
+        (
+            b"\xFF\xFE\x00\xD8",
+            "it looks like UTF-16 but is not valid UTF-16",
+        ),
         (&vec![b' '; (1 << 20) + 1], "it has more than 1048576 bytes"),
     ] {
         assert_eq!(read_bytes(bytes), Err(format!("{prefix}: {reason}")));
@@ -170,7 +173,7 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "name: a\nname: b\n",
-            "'name' stands in line 1 already (line 2, column 1 of FILE)",
+            "duplicate key 'name', first set in line 1 (line 2, column 1 of FILE)",
         ),
         (
             "name: [a]\n",
@@ -182,11 +185,11 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "cert-file: a\n",
-            "'cert-file' belongs below 'client-transport-security' (line 1, column 1 of FILE)",
+            "'cert-file' must be nested under 'client-transport-security' (line 1, column 1 of FILE)",
         ),
         (
             "peer-cert-file: a\n",
-            "'peer-cert-file' belongs below 'peer-transport-security' (line 1, column 1 of FILE)",
+            "'peer-cert-file' must be nested under 'peer-transport-security' (line 1, column 1 of FILE)",
         ),
         (
             "peer-transport-security:\n  name: a\n",
@@ -194,7 +197,7 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "peer-transport-security: a\n",
-            "keys must stand below 'peer-transport-security' (line 1, column 1 of FILE)",
+            "'peer-transport-security' must contain nested keys (line 1, column 1 of FILE)",
         ),
         (
             "log-outputs: [[a]]\n",
@@ -206,11 +209,11 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "etcd --name=a\n",
-            "the file must have lines as 'name: value' (line 1, column 1 of FILE)",
+            "the file must consist of lines such as 'name: value' (line 1, column 1 of FILE)",
         ),
         (
             "name: &a b\ndata-dir: *a\n",
-            "a value that stands elsewhere ('*name') is not supported (line 2, column 11 of FILE)",
+            "YAML aliases ('*name') are not supported (line 2, column 11 of FILE)",
         ),
         // The following messages come from the YAML parser.
         (

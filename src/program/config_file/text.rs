@@ -43,7 +43,7 @@ fn decode(bytes: &[u8]) -> Result<String, &'static str> {
 
 fn utf_8(bytes: &[u8]) -> Result<String, &'static str> {
     let text = String::from_utf8(bytes.to_vec());
-    text.map_err(|_| "it is no text in UTF-8 or UTF-16")
+    text.map_err(|_| "it is not valid UTF-8 or UTF-16")
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, &'static str> {
@@ -51,6 +51,6 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, &'static str
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     match text {
         Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("it looks like UTF-16, and is not"),
+        _ => Err("it looks like UTF-16 but is not valid UTF-16"),
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn entries(text: &str) -> Result<Vec<YamlEntry>, YamlError> {
         Some((YamlValue::Mapping(entries), _)) => Ok(entries),
         Some((_, location)) => Err((
             location,
-            "the file must have lines as 'name: value'".to_owned(),
+            "the file must consist of lines such as 'name: value'".to_owned(),
         )),
     }
 }
@@ -104,8 +104,8 @@ impl<'t> YamlEventReader<'t> {
             Event::Scalar(text, ..) => Ok(YamlValue::Scalar(text.into_owned())),
             Event::SequenceStart(..) => self.parse_list(),
             Event::MappingStart(..) if depth < DEPTH_MAX => self.parse_mapping(depth + 1),
-            Event::MappingStart(..) => to_error("no more keys may stand below this one"),
-            Event::Alias(_) => to_error("a value that stands elsewhere ('*name') is not supported"),
+            Event::MappingStart(..) => to_error("keys are nested too deeply"),
+            Event::Alias(_) => to_error("YAML aliases ('*name') are not supported"),
             _ => to_error("a value is missing"),
         }
     }
@@ -138,7 +138,7 @@ impl<'t> YamlEventReader<'t> {
             };
             if let Some(other) = entries.iter().find(|other| other.key == key) {
                 let reason = format!(
-                    "'{}' stands in line {} already",
+                    "duplicate key '{}', first set in line {}",
                     key.escape_debug(),
                     other.location.line
                 );

@@ -137,7 +137,10 @@ mod tests {
     #[test]
     fn batch_limits_count_and_size_and_rejects_duplicate_keys() {
         let mut batch = ChangeBatch::new(3);
-        assert!(batch.has_room(&[put(2 * BYTES_MAX)]), "alone it has to do");
+        assert!(
+            batch.has_room(&[put(2 * BYTES_MAX)]),
+            "an oversized change fits into an empty batch"
+        );
         batch.add(vec![delete("a")]);
         assert!(batch.has_room(&[delete("b")]));
         assert!(!batch.has_room(&[delete("a")]));

@@ -24,11 +24,12 @@ impl MirrorError {
             return MirrorError::Compacted;
         }
         if text.contains("too many operations in txn request") {
-            let hint = "it allows fewer operations in a transaction; give a lower --max-txn-ops";
+            let hint =
+                "the cluster allows fewer operations in a transaction; use a lower --max-txn-ops";
             return MirrorError::Permanent(with_endpoint(hint));
         }
         // Servers other than etcd, and etcd's peer ports, reject calls without a message.
-        let fallback_text = format!("no server for clients answers there ({code:?})");
+        let fallback_text = format!("this is not an etcd client endpoint ({code:?})");
         let text = if text.is_empty() {
             &fallback_text
         } else {
@@ -88,7 +89,7 @@ mod tests {
         assert!(matches!(many, MirrorError::Permanent(text) if text.contains("--max-txn-ops")));
         let fallback_text = of(Code::Unimplemented, "");
         assert!(
-            matches!(fallback_text, MirrorError::Permanent(text) if text.contains("no server for clients"))
+            matches!(fallback_text, MirrorError::Permanent(text) if text.contains("not an etcd client endpoint"))
         );
     }
 

@@ -101,7 +101,7 @@ impl ProgressReporter {
         }
     }
 
-    #[expect(clippy::unused_self, reason = "who writes has to know how")]
+    #[expect(clippy::unused_self, reason = "all output goes through the reporter")]
     fn write(&self, text: &str) {
         // A closed standard error must not stop the mirror.
         let _ = stderr().write_all(text.as_bytes());

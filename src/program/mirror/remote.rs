@@ -85,7 +85,9 @@ impl ClusterClient {
             Ok(response) => {
                 let token = response.token.parse();
                 let unusable = |_| {
-                    MirrorError::Permanent(self.with_endpoint("its token is no header's value"))
+                    MirrorError::Permanent(
+                        self.with_endpoint("the token from the login is not a valid header value"),
+                    )
                 };
                 self.token = Some(token.map_err(unusable)?);
                 Ok(())
@@ -176,7 +178,8 @@ impl ClusterClient {
         // A single response can be huge, because one transaction may delete a million keys.
         let mut client = client.max_decoding_message_size(usize::MAX);
         let opened = tokio::time::timeout(CALL_TIMEOUT, client.watch(request)).await;
-        let opened = opened.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
+        let opened = opened
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out opening the watch")));
         Ok(opened
             .map_err(|status| self.classify_error(&status))?
             .into_inner())

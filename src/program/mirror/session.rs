@@ -66,9 +66,10 @@ impl MirrorSession<'_> {
             return Ok(None);
         }
         let text = if was_reversed {
-            "its keys have been copied to --from since, and may have changed here after that; --overwrite makes them equal to those of --from"
+            "its keys have since been mirrored back to --from and may have changed here after that; use \
+             --overwrite to make them equal to those of --from"
         } else {
-            "the copy there is of another cluster, or of an earlier state of this one; --overwrite begins anew"
+            "it holds a copy of another cluster, or of a different history of the source; use --overwrite to start again"
         };
         Err(MirrorError::Permanent(self.to.with_endpoint(text)))
     }
@@ -140,7 +141,8 @@ impl MirrorSession<'_> {
         match existing.peek().await? {
             None => Ok(()),
             Some(_) => {
-                let text = "there are such keys already; --overwrite makes them equal, and deletes those that --from has not";
+                let text = "keys with this prefix already exist; use --overwrite to replace them and to delete those that \
+                 --from does not have";
                 Err(MirrorError::Permanent(self.to.with_endpoint(text)))
             }
         }

@@ -86,7 +86,10 @@ impl PermissionCache {
     /// Adds a new permission of `role` to every user who holds the role.
     pub(super) fn grant(&mut self, role: &RoleName, range: &RawRange, kind: PermissionKind) {
         for holder in self.holders.get(role).into_iter().flatten() {
-            let permissions = self.by_user.get_mut(holder).expect("only users hold roles");
+            let permissions = self
+                .by_user
+                .get_mut(holder)
+                .expect("every role holder is an existing user");
             permissions.grant(range, kind);
         }
     }
@@ -119,7 +122,7 @@ impl PermissionCache {
         let holders = self
             .holders
             .get_mut(role)
-            .expect("a role that is held has holders");
+            .expect("a role that a user holds has an entry in `holders`");
         holders.remove(name);
         if holders.is_empty() {
             self.holders.remove(role);

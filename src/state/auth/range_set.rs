@@ -118,11 +118,14 @@ mod tests {
     fn assert_canonical(set: &RangeSet) {
         let intervals: Vec<_> = set.intervals.iter().collect();
         for (start, end) in &intervals {
-            assert!(end.is_above(&start.key), "an empty interval in {set:?}");
+            assert!(end.is_above(&start.key), "empty interval in {set:?}");
         }
         for pair in intervals.windows(2) {
             let next = &pair[1].0.key;
-            assert!(!pair[0].1.reaches(next), "neighbours touch in {set:?}");
+            assert!(
+                !pair[0].1.reaches(next),
+                "adjacent intervals were not merged in {set:?}"
+            );
         }
     }
 

@@ -52,7 +52,7 @@ impl AuthStore {
             let mut user = self
                 .users
                 .get(&holder)
-                .expect("only users hold roles")
+                .expect("every role holder is an existing user")
                 .clone();
             if !planted(Bug::RoleDeleteKeepsMembership) {
                 user.roles.remove(&name);
@@ -140,7 +140,7 @@ impl AuthStore {
     fn rebuild_holders(&mut self, role: &RoleName) {
         for holder in self.permissions.holders(role) {
             let user = self.users.get(&holder);
-            assert!(user.is_some(), "only users hold roles");
+            assert!(user.is_some(), "every role holder is an existing user");
             self.permissions.set_user(&holder, user, user, &self.roles);
         }
     }

@@ -81,7 +81,7 @@ impl AuthStore {
                 self.tokens.longest_unused_of(user)
             };
             self.drop_token(
-                &victim.expect("no more is superfluous than is held"),
+                &victim.expect("the user holds at least as many tokens as are evicted"),
                 effects,
             );
         }

@@ -40,7 +40,10 @@ impl TokenTable {
     pub(super) fn by_refresh(&self) -> impl Iterator<Item = (&TokenKey, &TokenRecord)> {
         self.by_refresh.iter().map(|(_, key)| {
             let record = self.by_key.get(key);
-            (key, record.expect("only live tokens have a place"))
+            (
+                key,
+                record.expect("every token in `by_refresh` is in `by_key`"),
+            )
         })
     }
 
@@ -78,7 +81,7 @@ impl TokenTable {
             .or_default()
             .insert(order_key);
         let replaced = self.by_key.insert(key, record);
-        assert!(replaced.is_none(), "one log entry makes one token");
+        assert!(replaced.is_none(), "a log entry issues at most one token");
     }
 
     /// Records a refresh of a token at log index `index`. Returns the updated record, or `None` if the token does not
@@ -99,7 +102,7 @@ impl TokenTable {
         let held = self
             .by_user
             .get_mut(&record.user)
-            .expect("a token is known under its user's name");
+            .expect("every token is indexed in `by_user`");
         held.remove(&order_key);
         if held.is_empty() {
             self.by_user.remove(&record.user);

@@ -121,7 +121,7 @@ pub(super) fn select(
 }
 
 fn count_as_i64(keys: usize) -> i64 {
-    i64::try_from(keys).expect("keys fit in memory")
+    i64::try_from(keys).expect("the number of keys fits in an i64")
 }
 
 /// Builds the key-value pair that clients see for one version of a key.

@@ -122,7 +122,7 @@ pub(in crate::state) fn read_txn(
 ) -> Result<TxnResponse, ReadError> {
     assert!(
         txn.reads_only(),
-        "a transaction that writes was sent to a reader"
+        "read_txn requires a read-only transaction"
     );
     let succeeded = all_hold(kv, txn, values)?;
     let branch = txn.branch(succeeded);
@@ -167,7 +167,7 @@ fn expect_range(op: &TxnOp) -> &Range {
     match op {
         TxnOp::Range(range) => range,
         TxnOp::Put(_) | TxnOp::DeleteRange(_) | TxnOp::Txn(_) => {
-            unreachable!("the transaction was found to read only")
+            unreachable!("a read-only transaction contains only range reads")
         }
     }
 }

@@ -38,7 +38,7 @@ impl Values for PendingValues<'_> {
             .ok()
             .and_then(|sub| self.written.get(sub));
         Ok(written
-            .expect("the index knows no change of this entry but those made here")
+            .expect("every change in the entry's revision was made by this writer")
             .clone())
     }
 }
@@ -163,8 +163,8 @@ impl<'a> KvWriter<'a> {
 
     /// Returns the revision and sub-revision of the next change.
     fn next_revision(&self) -> KvRevision {
-        let sub =
-            i64::try_from(self.values.written.len()).expect("changes of one entry fit in memory");
+        let sub = i64::try_from(self.values.written.len())
+            .expect("the number of changes in one entry fits in an i64");
         KvRevision {
             main: self.values.main,
             sub,

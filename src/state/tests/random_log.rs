@@ -573,6 +573,6 @@ proptest! {
             prop_assert_eq!(&member.state.kv_hash(*revision, &member.store), hash);
         }
         let hashes: Vec<_> = past.values().map(|(_, hash)| hash.clone().unwrap()).collect();
-        prop_assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "a revision left the hash alone");
+        prop_assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "a new revision did not change the hash");
     }
 }

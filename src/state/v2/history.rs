@@ -41,8 +41,11 @@ impl EventHistory {
                 .events
                 .get_min()
                 .cloned()
-                .expect("there is more than one");
-            let evicted = self.events.remove(&index).expect("it was just seen");
+                .expect("the history has more than one event");
+            let evicted = self
+                .events
+                .remove(&index)
+                .expect("the oldest event was just looked up");
             self.bytes -= bytes(&evicted);
             rows.push(Row::Event(index, None));
             meta.told_from = index + 1;

@@ -34,10 +34,14 @@ impl V2Fixture {
         let result = self.state.apply(Command { caller, op }, &mut rows);
         assert!(
             result.is_ok() || rows.is_empty(),
-            "what is refused writes nothing"
+            "a rejected command must write nothing"
         );
         rows.into_iter().for_each(|row| self.stored.put(row));
-        assert_eq!(self.stored, self.state.image(), "the store holds the state");
+        assert_eq!(
+            self.stored,
+            self.state.image(),
+            "the stored rows must match the state"
+        );
         assert_eq!(V2::restore(self.stored.clone()), self.state);
         result
     }
@@ -180,7 +184,7 @@ fn key_writes_give_the_same_results_as_etcd() {
     ] {
         assert_eq!(fixture.write(write.clone()), expected, "{write:?}");
     }
-    assert_eq!(fixture.stored.nodes.len(), 0, "everything is gone");
+    assert_eq!(fixture.stored.nodes.len(), 0, "all nodes were deleted");
 }
 
 #[test]
@@ -246,7 +250,7 @@ fn event_history_keeps_the_last_1000_events() {
     }
     let event = |index| fixture.next_event(&Caller::Guest, "/a", false, index);
     let Err(V2Rejection::Key(cleared)) = event(2) else {
-        panic!("it is told no more");
+        panic!("the event should have been evicted from the history");
     };
     assert_eq!(cleared.fault, KeyErrorKind::Cleared);
     assert_eq!(
@@ -294,7 +298,7 @@ fn permissions_are_checked_at_the_entrys_log_position() {
     assert_eq!(
         write(&bob, "/a"),
         Ok(false),
-        "who may only write learns nothing"
+        "a write-only user must not see the previous value"
     );
     assert_eq!(write(&root, "/x"), Ok(true));
     assert_eq!(write(&Caller::Unverified, "/x"), Err(V2Rejection::Again));
@@ -340,7 +344,11 @@ fn listing_shows_only_children_that_the_caller_may_read() {
         Ok::<_, V2Rejection>(names.collect::<Vec<_>>())
     };
     assert_eq!(read(&some, false).unwrap(), ["/d/b"]);
-    assert_eq!(read(&nested, false).unwrap(), ["/d/e"], "whose keys it may");
+    assert_eq!(
+        read(&nested, false).unwrap(),
+        ["/d/e"],
+        "a directory is listed if the caller may read its keys"
+    );
     assert_eq!(read(&some, true), Err(V2Rejection::Denied));
     assert_eq!(read(&all, true).unwrap(), ["/d/a", "/d/b", "/d/e"]);
 }
@@ -486,7 +494,7 @@ fn planned_auth_writes_overwrite_concurrent_changes_as_in_etcd() {
     assert_eq!(
         rejected,
         Err(V2Rejection::Denied),
-        "only members say what is to be stored"
+        "only a member may propose planned writes"
     );
     fixture
         .apply(Caller::Decided, Op::Store(plan.writes))

@@ -39,7 +39,7 @@ impl V2 {
                 return;
             }
             let node = self.tree.find(&path);
-            let node = node.expect("what ends is in the tree, and so is all above it");
+            let node = node.expect("a node in the expiry index exists, and so do its ancestors");
             self.remove_subtree(Action::Expire, path, node, rows);
         }
     }

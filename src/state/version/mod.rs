@@ -48,7 +48,8 @@ impl Version {
 
     /// Decodes a number produced by [`Version::number`].
     pub fn from_number(number: u32) -> Version {
-        let half = |bits: u32| u16::try_from(bits & 0xffff).expect("no more than 16 bits");
+        let half =
+            |bits: u32| u16::try_from(bits & 0xffff).expect("the value was masked to 16 bits");
         let version = Version {
             major: half(number >> 16),
             minor: half(number),

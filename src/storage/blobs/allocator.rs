@@ -66,7 +66,9 @@ impl BlobAllocator {
         }
         for block in blocks(blob.offset..blob.end()) {
             let uses = &mut self.ref_counts[block];
-            *uses = uses.checked_sub(1).expect("it has been taken before");
+            *uses = uses
+                .checked_sub(1)
+                .expect("a released blob was referenced before");
             self.free += usize::from(*uses == 0);
         }
     }

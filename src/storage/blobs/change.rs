@@ -45,7 +45,7 @@ impl BlobChange {
     pub(in crate::storage) fn write(&mut self, bytes: &[u8]) -> io::Result<BlobRef> {
         let offset = self.blobs.state().space.allocate(bytes.len() as u64);
         let blob = BlobRef::new(offset, bytes);
-        let blob = blob.ok_or_else(|| io::Error::other("a value of more than 4 GiB"))?;
+        let blob = blob.ok_or_else(|| io::Error::other("the value is larger than 4 GiB"))?;
         self.acquired.push(blob);
         self.last = Some(blob);
         let follows = self.buffer_at + self.buffer.len() as u64 == offset;

@@ -149,7 +149,7 @@ impl BlobFile {
         let len = state.len;
         if let Some(lost) = used.iter().find(|blob| blob.end() > len) {
             return Err(StorageError::corrupt(format!(
-                "it refers to byte {} of the file of large values, which has {len}",
+                "a row refers to byte {} of the file of large values, which has only {len} bytes",
                 lost.end()
             )));
         }

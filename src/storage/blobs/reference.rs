@@ -76,7 +76,7 @@ pub(in crate::storage) fn split(row: &[u8]) -> Result<(Option<BlobRef>, &[u8]), 
         };
         Some((Some(blob), rest))
     };
-    parts().ok_or_else(|| StorageError::corrupt("a row refers to a large value with too few bytes"))
+    parts().ok_or_else(|| StorageError::corrupt("a row has a truncated reference to a large value"))
 }
 
 #[cfg(test)]

@@ -79,7 +79,7 @@ impl Journal {
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {
-            let what = format!("the journal has {len} bytes, which is more than any can have");
+            let what = format!("the journal has {len} bytes, which exceeds the maximum size");
             return Err(StorageError::corrupt(what));
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];
@@ -114,7 +114,7 @@ impl Journal {
         }
         if journal.has_records_after_end(&bytes) {
             return Err(StorageError::corrupt(format!(
-                "the journal is damaged at byte {}, and goes on behind that",
+                "the journal is damaged at byte {}, and valid records follow",
                 journal.end
             )));
         }
@@ -176,10 +176,11 @@ impl Journal {
         buffer.resize(HEADER_BYTES, 0);
         record
             .encode(&mut buffer)
-            .expect("a vector takes what there is memory for");
+            .expect("encoding into a Vec cannot fail");
         let body = buffer.len() - HEADER_BYTES;
         let checksum = checksum(self.seed, self.end, &buffer[HEADER_BYTES..]);
-        let length = u32::try_from(body).map_err(|_| io::Error::other("the record is too long"))?;
+        let length =
+            u32::try_from(body).map_err(|_| io::Error::other("the journal record is too long"))?;
         buffer[..4].copy_from_slice(&length.to_be_bytes());
         buffer[4..HEADER_BYTES].copy_from_slice(&checksum.to_be_bytes());
         let end = self.end + buffer.len() as u64;

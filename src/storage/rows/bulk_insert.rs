@@ -59,7 +59,7 @@ mod tests {
         let (stored, wasted) = (stats.stored_bytes(), stats.fragmented_bytes());
         assert!(
             wasted * 5 < stored,
-            "{wasted} bytes are empty beside {stored}"
+            "{wasted} bytes are wasted for {stored} bytes stored"
         );
         // Overwrite the last hundred rows and append a hundred more.
         let mut replaced = Vec::new();

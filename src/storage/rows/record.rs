@@ -138,8 +138,9 @@ pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<TokenKey, Stora
     let parts = row.split_first_chunk::<8>().and_then(|(index, hash)| {
         Some((u64::from_be_bytes(*index), <[u8; 32]>::try_from(hash).ok()?))
     });
-    let (index, prefix_hash) = parts
-        .ok_or_else(|| StorageError::corrupt(format!("a token key of {} bytes", row.len())))?;
+    let (index, prefix_hash) = parts.ok_or_else(|| {
+        StorageError::corrupt(format!("a token key has the invalid length {}", row.len()))
+    })?;
     Ok(TokenKey { index, prefix_hash })
 }
 
@@ -231,7 +232,7 @@ pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, StorageError> {
-    let record = pb::KvRecord::decode(row).map_err(|e| decode_error("a version of a key", &e))?;
+    let record = pb::KvRecord::decode(row).map_err(|e| decode_error("a key version", &e))?;
     Ok(KvRecord {
         key: record.key,
         value: record.value,
@@ -245,7 +246,7 @@ pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, St
 pub(in crate::storage) fn encode_entry(entry: &Entry) -> Vec<u8> {
     entry
         .write_to_bytes()
-        .expect("an entry is smaller than protobuf's 2 GiB, and a Vec takes it all")
+        .expect("an entry is below protobuf's 2 GiB limit, and writing to a Vec cannot fail")
 }
 
 pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, StorageError> {
@@ -256,7 +257,7 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
         Ok(entry)
     } else {
         Err(StorageError::corrupt(format!(
-            "{} calls itself {}",
+            "{} contains the wrong index {}",
             what(),
             entry.index
         )))

@@ -139,7 +139,7 @@ pub(in crate::storage) fn copy_mapped<K: RowKey>(
     let (expected, found) = (old.len()?, new.len()?);
     if found != expected {
         let what = format!(
-            "table `{}` has {expected} rows, and shows {found}",
+            "table `{}` should have {expected} rows, but a scan found {found}",
             table.name()
         );
         return Err(StorageError::corrupt(what));

@@ -296,7 +296,8 @@ impl Snapshot {
         blobs: Option<&BlobReader>,
         batch: &mut RowBatch,
     ) -> Result<(), StorageError> {
-        let after = after.map(|key| K::unpack(key).expect("packed here"));
+        let after =
+            after.map(|key| K::unpack(key).expect("the cursor holds a key that `pack` produced"));
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {
             // Only the v2 table can be missing. Startup has checked the others.

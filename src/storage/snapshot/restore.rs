@@ -53,7 +53,7 @@ impl Storage {
                 Ok::<_, RestoreError>(())
             },
         )?;
-        let meta = restored.ok_or(BackupError::Damaged("it has no state"))?;
+        let meta = restored.ok_or(BackupError::Damaged("the state row is missing"))?;
         self.install_restored(meta, members)?;
         Ok(())
     }

@@ -200,7 +200,7 @@ impl WriteTables<'_> {
         let (image, kv_bytes) = read?;
         if conf_state(&image.members) != *snapshot.get_conf_state() {
             return Err(StorageError::corrupt(
-                "a snapshot names other members than its state",
+                "the members in a snapshot's metadata differ from those in its state",
             ));
         }
         self.kv_bytes.set(kv_bytes);
@@ -253,7 +253,7 @@ impl WriteTables<'_> {
         self.health.guard(|| {
             let staged = PanicGuard::new(self.transaction.open_table(STATE_STAGED)?);
             let row = redb::ReadableTable::get(&*staged, STATE_KEY)?;
-            let row = row.ok_or_else(|| StorageError::corrupt("a snapshot without its state"))?;
+            let row = row.ok_or_else(|| StorageError::corrupt("a snapshot has no state row"))?;
             Ok(verify_checksum(META, &STATE_KEY, row.value())?.to_vec())
         })
     }

@@ -65,7 +65,7 @@ fn history() -> Vec<Op> {
     auth.extend(["a", "b", "c", "d"].map(grant));
     let mut others = ops();
     let enable = others.iter().position(|op| *op == Op::AuthEnable);
-    let enable = enable.expect("nobody may change anything behind it");
+    let enable = enable.expect("the operations include AuthEnable");
     others.splice(enable..enable, auth);
     history.extend(others);
     history
@@ -223,12 +223,12 @@ fn backup_with_revision_gap_or_newer_format_is_rejected() {
         (
             [(2, put), (4, put)],
             1,
-            "it is damaged: a revision is missing",
+            "the file is damaged: a revision is missing",
         ),
         (
             [(2, put), (3, put)],
             99,
-            "it has format 99, and this version reads format 6",
+            "the backup has format 99, but this version reads format 6",
         ),
     ] {
         let file = Cursor::new(database(&versions, 1, format));

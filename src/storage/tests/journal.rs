@@ -113,7 +113,10 @@ fn journaled_entries_are_replayed_in_order_after_a_crash() {
         let (storage, loaded) = files.open();
         assert_eq!((loaded.last_index, loaded.hard_state.term), (7, 2));
         assert_eq!(loaded.terms, [(1, 1), (5, 2)]);
-        assert!(loaded.commit > newest, "the counter of commits knows it");
+        assert!(
+            loaded.commit > newest,
+            "the commit number must exceed that of the last journal record"
+        );
         drop(storage);
     }
 }
@@ -163,7 +166,7 @@ fn journal_declines_entries_that_overflow_the_write_buffer() {
     assert_eq!(
         storage.journal(&many, &HardState::default()).unwrap(),
         None,
-        "more than may be ahead"
+        "the entries exceed the write buffer"
     );
     journaled(&storage, &many[..500], 1);
     assert!(
@@ -207,7 +210,7 @@ fn damaged_record_followed_by_valid_ones_is_corruption() {
         let rejected = corrupt.try_open().map(drop);
         let text = rejected.unwrap_err().to_string();
         assert!(
-            text.contains("damaged at byte 0, and goes on"),
+            text.contains("damaged at byte 0, and valid records follow"),
             "byte {byte}: {text}"
         );
     }

@@ -472,7 +472,7 @@ fn opening_a_damaged_store_never_panics() {
             }
         }
     }
-    assert!(rejected > 0, "some damage must have been noticed");
+    assert!(rejected > 0, "at least some of the damage must be detected");
 }
 
 #[test]

@@ -42,7 +42,10 @@ impl PowerCutRun {
         let (store, journal) = (store.map_err(failed)?, journal.map_err(failed)?);
         let blobs = blobs.map_err(failed)?;
         let (storage, loaded) = Storage::open(store, journal, blobs, &IDENTITY, 0)?;
-        assert!(loaded.last_index >= self.durable, "entries are lost");
+        assert!(
+            loaded.last_index >= self.durable,
+            "durable entries were lost"
+        );
         let mut last = loaded.last_index;
         disk.barrier().await.map_err(failed)?;
         (self.durable, self.opened) = (last, self.opened + 1);
@@ -109,6 +112,6 @@ fn store_reopens_after_a_power_cut_at_any_operation() {
     );
     assert!(
         opened > SEEDS * BOOTS / 3,
-        "only {opened} boots got through"
+        "only {opened} boots opened the store"
     );
 }

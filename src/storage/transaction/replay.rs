@@ -63,7 +63,7 @@ impl Storage {
         };
         if first.index > last_index + 1 {
             return Err(StorageError::corrupt(format!(
-                "the journal goes on with entry {}, the log ends at {last_index}",
+                "the journal continues at entry {}, but the log ends at {last_index}",
                 first.index
             )));
         }

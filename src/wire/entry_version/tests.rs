@@ -42,7 +42,7 @@ fn protos() -> BTreeMap<String, BTreeSet<String>> {
             | [] => {}
             [.., name, "=", number] => {
                 let parent = open.iter().rev().find(|(kind, _)| *kind != "oneof");
-                let (kind, parent) = parent.expect("a field stands in something");
+                let (kind, parent) = parent.expect("a field is inside a message or enum");
                 let field_type = words[words.len().saturating_sub(4)];
                 let field_type = field_type.rsplit('.').next().filter(|_| *kind == "message");
                 let spec = format!("{name}={number}:{}", field_type.unwrap_or_default());
@@ -84,13 +84,16 @@ fn version_table_lists_every_field_that_an_entry_can_contain() {
         assert_eq!(
             Some(fields),
             listed.get(name.as_str()),
-            "what `{name}` of `proto/` can say, and what `src/wire/since/table.rs` has of it: which version brought the difference?"
+            "`{name}` differs between `proto/` and the version table: add the new fields to `table.rs` with their version"
         );
         let field_type = fields.iter().filter_map(|fields| fields.split_once(':'));
         next.extend(field_type.map(|(_, field_type)| field_type.to_owned()));
     }
     let listed: BTreeSet<String> = listed.into_keys().map(str::to_owned).collect();
-    assert_eq!(listed, reached, "nothing else stands in the table");
+    assert_eq!(
+        listed, reached,
+        "the table lists a type that no entry can contain"
+    );
 }
 
 fn version_for(op: Op) -> Version {

@@ -12,7 +12,8 @@ use proptest::sample::select;
 
 fn path() -> impl Strategy<Value = Path> {
     let name = vec(select(b"a_b\xc3\xff".to_vec()), 1..4);
-    vec(name, 0..4).prop_map(|names| Path::new(names.join(&b'/')).expect("no dots"))
+    vec(name, 0..4)
+        .prop_map(|names| Path::new(names.join(&b'/')).expect("generated segments contain no dots"))
 }
 
 fn bytes() -> impl Strategy<Value = Bytes> {
@@ -199,7 +200,7 @@ proptest! {
     #[test]
     fn v2_rows_round_trip_through_their_stored_encoding(row in row()) {
         let (key, value) = row_to_bytes(&row);
-        prop_assert_eq!(row_from_bytes(&key, &value.expect("it is there")), Some(row));
+        prop_assert_eq!(row_from_bytes(&key, &value.expect("generated rows are never deletions")), Some(row));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-"""One release of etcdctl, for one cluster and one user."""
+"""A wrapper that runs one etcdctl release against one cluster as one user."""
 
 import subprocess
 
@@ -25,12 +25,12 @@ class Etcdctl:
         return subprocess.run(self.command(*words), capture_output=True, text=True, timeout=60)
 
     def says(self, *words: str) -> str:
-        """What it prints; the command has to succeed."""
+        """Runs the command and returns its standard output. Raises AssertionError if the command fails."""
         answer = self.run(*words)
         if answer.returncode != 0:
-            raise AssertionError(f"{self}: {words} ended with {answer.returncode}: {answer.stdout}{answer.stderr}")
+            raise AssertionError(f"{self}: {words} exited with {answer.returncode}: {answer.stdout}{answer.stderr}")
         return answer.stdout
 
     def start(self, *words: str) -> subprocess.Popen:
-        """For commands that go on until they are interrupted."""
+        """Starts a command that runs until it is interrupted, and returns its process."""
         return subprocess.Popen(self.command(*words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

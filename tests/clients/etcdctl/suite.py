@@ -1,4 +1,4 @@
-"""Commands of etcdctl that need more of a server than one answer, on a cluster without users and on one with auth on."""
+"""Tests etcdctl commands that need more than one response, on a cluster without auth and on one with auth enabled."""
 
 import itertools
 import json
@@ -19,7 +19,7 @@ IS_ETCD = pathlib.Path(os.environ["SERVER"]).name == "etcd"
 
 
 def guard() -> None:
-    """alice may read and write everything under `app/`, bob nothing."""
+    """Creates the users and enables auth. alice can read and write keys under `app/`; bob has no permissions."""
     anyone = Etcdctl(PROGRAMS[0], GUARDED)
     for name in ["root", "alice", "bob"]:
         anyone.says("user", "add", f"{name}:{name}pw")
@@ -32,7 +32,7 @@ def guard() -> None:
 
 
 def give_up(*_):
-    raise TimeoutError("something waits for ever")
+    raise TimeoutError("the suite timed out; a command is probably hanging")
 
 
 def setUpModule():
@@ -50,7 +50,7 @@ def setUpModule():
 
 
 def with_each(*users):
-    """Runs a test with every release, for the cluster without users and for these users of the other."""
+    """Runs a test with every etcdctl release: on the cluster without auth, and as each given user on the other."""
 
     def decorate(test):
         def run(self):
@@ -69,7 +69,7 @@ def with_each(*users):
 
 
 def steady(ctl: Etcdctl) -> Etcdctl:
-    """For commands that watch. A member of etcd may not have heard yet of a login at another one, and then ends the watch."""
+    """Pins a watching command to one member on etcd, which cancels a watch if the member has not applied the login."""
     return ctl.at_one_member() if IS_ETCD else ctl
 
 
@@ -82,11 +82,11 @@ class Commands(unittest.TestCase):
         return started
 
     def pair(self, started) -> str:
-        """The next key and value that it prints."""
+        """Reads the next key and value from the output of the process."""
         return started.stdout.readline() + started.stdout.readline()
 
     def interrupt(self, started) -> None:
-        """As Ctrl-C does; the program then tidies up and ends well."""
+        """Sends SIGINT, like Ctrl-C, and asserts that the process exits with 0 and prints nothing more."""
         started.send_signal(signal.SIGINT)
         self.assertEqual((started.wait(), started.stdout.read()), (0, ""))
 
@@ -147,7 +147,7 @@ class Commands(unittest.TestCase):
         self.interrupt(observer)
         self.interrupt(second)
 
-    def test_who_may_not(self):
+    def test_user_without_permission_is_denied(self):
         member = GUARDED.split(",")[0]
         commands = ["get app/x", "lock app/x", "elect app/x bob", "make-mirror --prefix=app/ 127.0.0.1:1", "snapshot save backup.db"]
         for program, command in itertools.product(PROGRAMS, commands):
@@ -167,7 +167,7 @@ class Commands(unittest.TestCase):
         self.assertGreater(min(found["revision"], found["totalKey"]), 1)
 
     def test_mirror(self):
-        """From the cluster with auth on to the other, and back where etcdctl can log in at its destination."""
+        """Mirrors from the cluster with auth to the one without, and back if the release supports `--dest-user`."""
         for number, program in enumerate(PROGRAMS):
             root, anyone = steady(Etcdctl(program, GUARDED, "root")), Etcdctl(program, OPEN)
             pairs = [(root, anyone, [])]
@@ -194,7 +194,7 @@ class Commands(unittest.TestCase):
 
 class Performance(unittest.TestCase):
     def test_check_perf(self):
-        """Not whether this machine is fast enough: every put has to succeed, and the check has to come to its end."""
+        """Asserts that every put succeeds and that `check perf` completes. The measured speed does not matter."""
         for check in CHECKS:
             with self.subTest(" ".join(check.args)):
                 said, _ = check.communicate()

@@ -23,22 +23,22 @@ func TestLargeValues(t *testing.T) {
 	}
 	// Exceed the server's limit with less than two full values, because the client itself rejects a request of that size.
 	if _, err := client.Put(ctx, "app/large/too", value+value[size/4:]); !errors.Is(err, rpctypes.ErrRequestTooLarge) {
-		t.Fatalf("put of too much: got %v, want %v", err, rpctypes.ErrRequestTooLarge)
+		t.Fatalf("oversized put: got %v, want %v", err, rpctypes.ErrRequestTooLarge)
 	}
 
 	all, err := client.Get(ctx, "app/large/", clientv3.WithPrefix())
 	must(t, "get", err)
-	expect(t, "keys in one answer", len(all.Kvs), keys)
+	expect(t, "keys in one response", len(all.Kvs), keys)
 	for name, options := range map[string][]clientv3.OpOption{
-		"at once":  nil,
-		"in parts": {clientv3.WithFragment()},
+		"unfragmented": nil,
+		"fragmented":   {clientv3.WithFragment()},
 	} {
 		seen := 0
 		watch := client.Watch(ctx, "app/large/", append(options, clientv3.WithPrefix(), clientv3.WithRev(started.Header.Revision+1))...)
 		for seen < keys {
 			for _, event := range next(t, watch).Events {
-				expect(t, "the next event "+name, string(event.Kv.Key), fmt.Sprintf("app/large/%d", seen))
-				expect(t, "its size", len(event.Kv.Value), size)
+				expect(t, "key of the next event, "+name, string(event.Kv.Key), fmt.Sprintf("app/large/%d", seen))
+				expect(t, "value size", len(event.Kv.Value), size)
 				seen++
 			}
 		}

@@ -9,21 +9,21 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func TestLeaseEndsWithItsKeys(t *testing.T) {
+func TestLeaseExpiryDeletesAttachedKeys(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	lease, err := client.Grant(ctx, 1)
 	must(t, "grant", err)
 	written, err := client.Put(ctx, "app/lease/short", "", clientv3.WithLease(lease.ID))
 	must(t, "put", err)
 	watch := client.Watch(ctx, "app/lease/short", clientv3.WithRev(written.Header.Revision+1))
-	expect(t, "what happens to the key", next(t, watch).Events[0].Type, clientv3.EventTypeDelete)
+	expect(t, "event type", next(t, watch).Events[0].Type, clientv3.EventTypeDelete)
 	if _, err := client.KeepAliveOnce(ctx, lease.ID); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
-		t.Fatalf("keep an ended lease alive: got %v, want %v", err, rpctypes.ErrLeaseNotFound)
+		t.Fatalf("keep-alive of an expired lease: got %v, want %v", err, rpctypes.ErrLeaseNotFound)
 	}
 }
 
 // A lease that is kept alive survives a restart of each member and outlives its TTL.
-func TestLeaseKeptAliveThroughRestarts(t *testing.T) {
+func TestKeptAliveLeaseSurvivesRestarts(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	lease, err := client.Grant(ctx, 5)
 	must(t, "grant", err)
@@ -37,24 +37,24 @@ func TestLeaseKeptAliveThroughRestarts(t *testing.T) {
 		for range len(answers) + 1 {
 			answer, open := <-answers
 			if !open || answer.TTL != 5 {
-				t.Fatalf("after the restart of %s: got %v, want an answer with all of the time", name, answer)
+				t.Fatalf("after the restart of %s: got %v, want a response with the full TTL", name, answer)
 			}
 		}
 	}
 	kept, err := client.TimeToLive(ctx, lease.ID, clientv3.WithAttachedKeys())
 	must(t, "time to live", err)
-	expect(t, "time granted", kept.GrantedTTL, int64(5))
-	expect(t, "keys of the lease", kept.Keys, [][]byte{[]byte("app/lease/kept")})
+	expect(t, "granted TTL", kept.GrantedTTL, int64(5))
+	expect(t, "attached keys", kept.Keys, [][]byte{[]byte("app/lease/kept")})
 }
 
-func TestLeaseOfAnotherUser(t *testing.T) {
+func TestLeaseRevokeRequiresPermissionOnAttachedKeys(t *testing.T) {
 	ctx, writer, stranger := patient(t), as(t, "writer"), as(t, "stranger")
 	lease, err := writer.Grant(ctx, 600)
 	must(t, "grant", err)
 	_, err = writer.Put(ctx, "app/lease/mine", "", clientv3.WithLease(lease.ID))
 	must(t, "put", err)
 	if _, err := stranger.Revoke(ctx, lease.ID); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Fatalf("revoke a lease with keys of others: got %v, want %v", err, rpctypes.ErrPermissionDenied)
+		t.Fatalf("revoke a lease without permission on its keys: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
 	all, err := writer.Leases(ctx)
 	must(t, "list leases", err)
@@ -63,5 +63,5 @@ func TestLeaseOfAnotherUser(t *testing.T) {
 	must(t, "revoke", err)
 	gone, err := writer.Get(ctx, "app/lease/mine")
 	must(t, "get", err)
-	expect(t, "what the lease has left", pairs(gone.Kvs), []string(nil))
+	expect(t, "keys left after the revoke", pairs(gone.Kvs), []string(nil))
 }

@@ -21,7 +21,7 @@ func session(t *testing.T, client *clientv3.Client, options ...concurrency.Sessi
 }
 
 // Each worker reads a counter and writes it back incremented. Without the lock, some increments would be lost.
-func TestMutexExcludes(t *testing.T) {
+func TestMutexProvidesMutualExclusion(t *testing.T) {
 	ctx := patient(t)
 	const workers, rounds = 4, 10
 	count := func(client *clientv3.Client) (int, error) {
@@ -41,7 +41,7 @@ func TestMutexExcludes(t *testing.T) {
 		}
 		answer, err := client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("app/lock/count", strconv.Itoa(before+1))).Commit()
 		if err == nil && !answer.Succeeded {
-			err = errors.New("the holder is not the owner")
+			err = errors.New("IsOwner is false while the mutex is held")
 		}
 		return errors.Join(err, mutex.Unlock(ctx))
 	}
@@ -64,25 +64,25 @@ func TestMutexExcludes(t *testing.T) {
 	expect(t, "count", total, workers*rounds)
 }
 
-func TestMutexPassesOn(t *testing.T) {
+func TestMutexIsReleasedWhenHolderLeaseExpires(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	gone := session(t, client, concurrency.WithTTL(1))
 	held := concurrency.NewMutex(gone, "app/lock/passed")
 	must(t, "lock", held.Lock(ctx))
 	waiting := concurrency.NewMutex(session(t, client), "app/lock/passed")
 	if err := waiting.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		t.Fatalf("try a lock that is held: got %v, want %v", err, concurrency.ErrLocked)
+		t.Fatalf("TryLock on a held lock: got %v, want %v", err, concurrency.ErrLocked)
 	}
 	// Stop renewing the holder's lease, as if the holder had crashed.
 	gone.Orphan()
-	must(t, "lock after the holder is gone", waiting.Lock(ctx))
+	must(t, "lock after the holder's lease expired", waiting.Lock(ctx))
 	must(t, "unlock", waiting.Unlock(ctx))
 }
 
-func TestStrangerCannotLock(t *testing.T) {
+func TestLockWithoutPermissionIsDenied(t *testing.T) {
 	mutex := concurrency.NewMutex(session(t, as(t, "stranger")), "app/lock/mutex")
 	if err := mutex.Lock(patient(t)); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Fatalf("lock by a stranger: got %v, want %v", err, rpctypes.ErrPermissionDenied)
+		t.Fatalf("lock without permission: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestElection(t *testing.T) {
 		t.Helper()
 		answer, open := <-observed
 		if !open {
-			t.Fatal("nothing more to observe")
+			t.Fatal("the Observe channel was closed")
 		}
 		expect(t, "leader", string(answer.Kvs[0].Value), want)
 	}
@@ -113,7 +113,7 @@ func TestElection(t *testing.T) {
 	leads("first, again")
 	select {
 	case err := <-elected:
-		t.Fatalf("the second one's campaign ended beside a leader: %v", err)
+		t.Fatalf("the second campaign returned while the first candidate was still leader: %v", err)
 	default:
 	}
 	must(t, "resign", first.Resign(ctx))
@@ -121,6 +121,6 @@ func TestElection(t *testing.T) {
 	cancel()
 	leads("second")
 	if err := first.Proclaim(ctx, "third"); !errors.Is(err, concurrency.ErrElectionNotLeader) {
-		t.Fatalf("proclaim after the resignation: got %v, want %v", err, concurrency.ErrElectionNotLeader)
+		t.Fatalf("proclaim after resigning: got %v, want %v", err, concurrency.ErrElectionNotLeader)
 	}
 }

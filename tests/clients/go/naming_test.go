@@ -40,7 +40,7 @@ func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) s
 }
 
 // Servers register under the name of a service, and the resolver tracks them as they are added and removed.
-func TestResolver(t *testing.T) {
+func TestResolverTracksEndpointChanges(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	registry, err := endpoints.NewManager(client, service)
 	must(t, "endpoint manager", err)
@@ -57,7 +57,7 @@ func TestResolver(t *testing.T) {
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`))
 	must(t, "connection", err)
 	t.Cleanup(func() { connection.Close() })
-	expect(t, "who answers", answering(ctx, t, connection), first)
+	expect(t, "responding server", answering(ctx, t, connection), first)
 
 	must(t, "add", registry.AddEndpoint(ctx, service+"/second", endpoints.Endpoint{Addr: second}))
 	for answering(ctx, t, connection) != second {

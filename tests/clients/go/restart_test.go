@@ -58,7 +58,7 @@ func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix s
 
 // Each member is killed and restarted while keys are written. The watch must deliver every key exactly once and in
 // order, on any member that serves it.
-func TestWatchThroughRestarts(t *testing.T) {
+func TestWatchMissesNoEventsAcrossRestarts(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	before, err := client.Get(ctx, "app/restarts/")
 	must(t, "get", err)
@@ -102,7 +102,7 @@ func TestWatchThroughRestarts(t *testing.T) {
 
 // With only one of three members running, a call made with WithRequireLeader fails with ErrNoLeader. A watch without
 // that option stays open until there is a leader again.
-func TestRequireLeader(t *testing.T) {
+func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
 	restart := func() {
 		for _, name := range members.Names[1:] {
@@ -122,7 +122,7 @@ func TestRequireLeader(t *testing.T) {
 		}
 	})
 	_, err := client.Get(ctx, "app/leader", clientv3.WithSerializable())
-	must(t, "get what this member has, leader or not", err)
+	must(t, "serializable get without a leader", err)
 	answer := <-demanding
 	if !errors.Is(answer.Err(), rpctypes.ErrNoLeader) {
 		t.Fatalf("watch without a leader: got %v, want %v", answer.Err(), rpctypes.ErrNoLeader)
@@ -134,5 +134,5 @@ func TestRequireLeader(t *testing.T) {
 
 	restart()
 	must(t, "write", create(ctx, client, "app/leader"))
-	expect(t, "the event of the watch that waited", len(next(t, waiting).Events), 1)
+	expect(t, "events on the watch that did not require a leader", len(next(t, waiting).Events), 1)
 }

@@ -50,7 +50,7 @@ func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, na
 }
 
 // A lock taken through the Lock service and a lock taken with the Go client's Mutex exclude each other.
-func TestLockServiceBesideMutex(t *testing.T) {
+func TestLockServiceInteroperatesWithClientMutex(t *testing.T) {
 	const name = "app/services/lock"
 	ctx, client := patient(t), as(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
@@ -68,7 +68,7 @@ func TestLockServiceBesideMutex(t *testing.T) {
 	waitForQueue(ctx, t, client, name, 2)
 	select {
 	case err := <-done:
-		t.Fatalf("the service gave a lock that is held: %v", err)
+		t.Fatalf("Lock returned while the mutex was still held: %v", err)
 	default:
 	}
 	must(t, "unlock", mutex.Unlock(ctx))
@@ -76,14 +76,14 @@ func TestLockServiceBesideMutex(t *testing.T) {
 	expect(t, "the key of the lock", string(locked.Key), fmt.Sprintf("%s/%x", name, int64(lease.ID)))
 
 	if err := mutex.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		t.Fatalf("try a lock that the service gave: got %v, want %v", err, concurrency.ErrLocked)
+		t.Fatalf("TryLock on a lock held through the service: got %v, want %v", err, concurrency.ErrLocked)
 	}
 	must(t, "unlock through the service", post(ctx, login.Token, "lock/unlock", map[string]any{"key": locked.Key}, &struct{}{}))
 	must(t, "lock", mutex.Lock(ctx))
 }
 
 // Candidates that use the Election service and candidates that use the Go client take part in the same election.
-func TestElectionServiceBesideElection(t *testing.T) {
+func TestElectionServiceInteroperatesWithClientElection(t *testing.T) {
 	const name = "app/services/election"
 	ctx, client := patient(t), as(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
@@ -106,5 +106,5 @@ func TestElectionServiceBesideElection(t *testing.T) {
 	must(t, "campaign", <-elected)
 	var seen struct{ KV struct{ Value []byte } }
 	must(t, "leader", post(ctx, login.Token, "election/leader", map[string]any{"name": []byte(name)}, &seen))
-	expect(t, "the leader, to the service", string(seen.KV.Value), "client")
+	expect(t, "leader reported by the service", string(seen.KV.Value), "client")
 }

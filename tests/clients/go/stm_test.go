@@ -11,7 +11,7 @@ import (
 )
 
 // Concurrent transfers between a few accounts must preserve the total balance.
-func TestSoftwareTransactionalMemory(t *testing.T) {
+func TestSTMTransfersPreserveTotalBalance(t *testing.T) {
 	const accounts, each, workers, transfers = 4, 100, 4, 25
 	account := func(number int) string { return fmt.Sprintf("app/stm/%d", number%accounts) }
 	for name, isolation := range map[string]concurrency.Isolation{

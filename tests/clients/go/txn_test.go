@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func TestComparisons(t *testing.T) {
+func TestTxnComparisons(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	lease, err := client.Grant(ctx, 600)
 	must(t, "grant", err)
@@ -40,7 +40,7 @@ func TestComparisons(t *testing.T) {
 	}
 }
 
-func TestBranchesOfTransactions(t *testing.T) {
+func TestTxnRunsBranchSelectedByComparison(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	const key = "app/txn/swap"
 	swap := func(from, to string) *clientv3.TxnResponse {
@@ -62,13 +62,13 @@ func TestBranchesOfTransactions(t *testing.T) {
 	done := swap("old", "new")
 	expect(t, "success", done.Succeeded, true)
 	within := done.Responses[1].GetResponseTxn()
-	expect(t, "what the inner transaction read", pairs(within.Responses[0].GetResponseRange().Kvs), []string{key + "=new"})
+	expect(t, "value read by the nested transaction", pairs(within.Responses[0].GetResponseRange().Kvs), []string{key + "=new"})
 	refused := swap("old", "newer")
 	expect(t, "success", refused.Succeeded, false)
-	expect(t, "what is there", pairs(refused.Responses[0].GetResponseRange().Kvs), []string{key + "=new"})
+	expect(t, "value read by the else branch", pairs(refused.Responses[0].GetResponseRange().Kvs), []string{key + "=new"})
 }
 
-func TestMistakenTransactions(t *testing.T) {
+func TestInvalidTxnIsRejected(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	var many []clientv3.Op
 	for number := range 129 {

@@ -37,11 +37,11 @@ func TestUsersAndRoles(t *testing.T) {
 		t.Fatalf("put by a reader: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
 	user, err := guest.UserGet(ctx, "guest")
-	must(t, "get oneself", err)
+	must(t, "get own user", err)
 	expect(t, "roles", user.Roles, []string{"reader"})
 	role, err := guest.RoleGet(ctx, "reader")
-	must(t, "get one's role", err)
-	expect(t, "what the role is about", string(role.Perm[0].Key)+" to "+string(role.Perm[0].RangeEnd), "guests/ to guests0")
+	must(t, "get own role", err)
+	expect(t, "key range of the role", string(role.Perm[0].Key)+" to "+string(role.Perm[0].RangeEnd), "guests/ to guests0")
 	done(root.RoleRevokePermission(ctx, "reader", "guests/", clientv3.GetPrefixRangeEnd("guests/")))
 	reads(rpctypes.ErrPermissionDenied)
 
@@ -65,7 +65,7 @@ func TestUsersAndRoles(t *testing.T) {
 	expect(t, "roles", roles.Roles, []string{"root", "stranger", "writer"})
 }
 
-func TestChangedPassword(t *testing.T) {
+func TestPasswordChangeInvalidatesOldPassword(t *testing.T) {
 	ctx, root := patient(t), as(t, "root")
 	_, err := root.UserAdd(ctx, "changing", "old")
 	must(t, "add user", err)
@@ -93,12 +93,12 @@ func TestChangedPassword(t *testing.T) {
 
 // The client logs in again automatically after its token expires. The test has to sleep rather than poll for the
 // expiry, because using the token would keep it alive.
-func TestIdleClient(t *testing.T) {
+func TestIdleClientLogsInAgainAfterTokenExpiry(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	watch := client.Watch(ctx, "app/idle", clientv3.WithCreatedNotify())
 	next(t, watch)
 	time.Sleep(tokenTTL + 2*time.Second)
 	_, err := client.Put(ctx, "app/idle", "awake")
-	must(t, "put after the token's end", err)
-	expect(t, "what the open watch sees", string(next(t, watch).Events[0].Kv.Value), "awake")
+	must(t, "put after the token expired", err)
+	expect(t, "value seen by the open watch", string(next(t, watch).Events[0].Kv.Value), "awake")
 }

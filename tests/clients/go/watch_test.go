@@ -14,7 +14,7 @@ func next(t *testing.T, watch clientv3.WatchChan) clientv3.WatchResponse {
 	t.Helper()
 	answer, open := <-watch
 	if !open {
-		t.Fatal("the watch ended")
+		t.Fatal("the watch channel was closed")
 	}
 	must(t, "watch", answer.Err())
 	return answer
@@ -26,7 +26,7 @@ func TestWatchWithOptions(t *testing.T) {
 	must(t, "put", err)
 	watch := client.Watch(ctx, "app/watch/options",
 		clientv3.WithRev(first.Header.Revision+1), clientv3.WithPrevKV(), clientv3.WithFilterDelete(), clientv3.WithCreatedNotify())
-	expect(t, "the first answer tells that the watch is there", next(t, watch).Created, true)
+	expect(t, "Created in the first response", next(t, watch).Created, true)
 	_, err = client.Delete(ctx, "app/watch/options")
 	must(t, "delete", err)
 	_, err = client.Put(ctx, "app/watch/options", "2")
@@ -46,7 +46,7 @@ func TestWatchWithOptions(t *testing.T) {
 	expect(t, "events without the deletion", seen, []string{"PUT nothing to 2", "PUT 2 to 3"})
 }
 
-func TestWatchFromBeforeACompaction(t *testing.T) {
+func TestWatchFromCompactedRevisionFails(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	old, err := client.Put(ctx, "app/watch/compacted", "1")
 	must(t, "put", err)
@@ -54,7 +54,7 @@ func TestWatchFromBeforeACompaction(t *testing.T) {
 	must(t, "put", err)
 	_, err = client.Compact(ctx, newer.Header.Revision)
 	if !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Fatalf("compaction by a user who is no administrator: got %v, want %v", err, rpctypes.ErrPermissionDenied)
+		t.Fatalf("compaction by a non-root user: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
 	_, err = as(t, "root").Compact(ctx, newer.Header.Revision, clientv3.WithCompactPhysical())
 	must(t, "compact", err)
@@ -62,14 +62,14 @@ func TestWatchFromBeforeACompaction(t *testing.T) {
 	if !errors.Is(answer.Err(), rpctypes.ErrCompacted) {
 		t.Fatalf("watch from a compacted revision: got %v, want %v", answer.Err(), rpctypes.ErrCompacted)
 	}
-	expect(t, "from where one can watch", answer.CompactRevision, newer.Header.Revision)
+	expect(t, "compact revision", answer.CompactRevision, newer.Header.Revision)
 	_, err = client.Get(ctx, "app/watch/compacted", clientv3.WithRev(old.Header.Revision))
 	if !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Fatalf("get at a compacted revision: got %v, want %v", err, rpctypes.ErrCompacted)
 	}
 }
 
-func TestProgressOfAWatch(t *testing.T) {
+func TestWatchProgressReachesLatestRevision(t *testing.T) {
 	ctx, client := patient(t), as(t, "writer")
 	watch := client.Watch(ctx, "app/watch/quiet", clientv3.WithCreatedNotify())
 	next(t, watch)
@@ -79,18 +79,18 @@ func TestProgressOfAWatch(t *testing.T) {
 	for {
 		must(t, "request progress", client.RequestProgress(ctx))
 		progress := next(t, watch)
-		expect(t, "an answer without events", progress.IsProgressNotify(), true)
+		expect(t, "response is a progress notification", progress.IsProgressNotify(), true)
 		if progress.Header.Revision >= written.Header.Revision {
 			return
 		}
 	}
 }
 
-func TestStrangerCannotWatch(t *testing.T) {
+func TestWatchWithoutPermissionIsDenied(t *testing.T) {
 	ctx, stranger := patient(t), as(t, "stranger")
 	answer := <-stranger.Watch(ctx, "app/", clientv3.WithPrefix())
 	// The client exposes this error only as text, so errors.Is cannot match it.
 	if answer.Err() == nil || !strings.Contains(answer.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
-		t.Fatalf("a stranger's watch: got %v, want %v", answer.Err(), rpctypes.ErrPermissionDenied)
+		t.Fatalf("watch without permission: got %v, want %v", answer.Err(), rpctypes.ErrPermissionDenied)
 	}
 }

@@ -21,8 +21,8 @@ func TestNamespace(t *testing.T) {
 	must(t, "put", err)
 	all, err := within.Get(ctx, "", clientv3.WithPrefix())
 	must(t, "get", err)
-	expect(t, "keys from within", pairs(all.Kvs), []string{"key=value"})
-	expect(t, "the event's key from within", string(next(t, watch).Events[0].Kv.Key), "key")
+	expect(t, "keys in the namespace", pairs(all.Kvs), []string{"key=value"})
+	expect(t, "event key in the namespace", string(next(t, watch).Events[0].Kv.Key), "key")
 }
 
 // The leasing package caches reads in the client. A cached key is invalidated before another client writes it.
@@ -41,7 +41,7 @@ func TestLeasing(t *testing.T) {
 		for _, reader := range []clientv3.KV{first, second} {
 			read, err := reader.Get(ctx, "app/leased")
 			must(t, "get", err)
-			expect(t, "what is read", pairs(read.Kvs), []string{"app/leased=" + value})
+			expect(t, "value read", pairs(read.Kvs), []string{"app/leased=" + value})
 		}
 	}
 }
@@ -57,11 +57,11 @@ func TestMirror(t *testing.T) {
 		copied = append(copied, pairs(answer.Kvs)...)
 	}
 	must(t, "copy", <-failed)
-	expect(t, "what was there", copied, []string{"app/mirror/1=before"})
+	expect(t, "initial keys", copied, []string{"app/mirror/1=before"})
 	updates := syncer.SyncUpdates(ctx)
 	_, err = client.Put(ctx, "app/mirror/2", "after")
 	must(t, "put", err)
-	expect(t, "what came after", string(next(t, updates).Events[0].Kv.Value), "after")
+	expect(t, "value of the update", string(next(t, updates).Events[0].Kv.Value), "after")
 }
 
 func TestQueue(t *testing.T) {

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Logins, keys, watches and leases. */
+/** Tests logins, keys, watches and leases. */
 @Timeout(60)
 class KeysTest {
     private static Client alice;
@@ -78,7 +78,7 @@ class KeysTest {
     }
 
     @Test
-    void whoMayNot() throws Exception {
+    void callsWithoutPermissionAreDenied() throws Exception {
         KV his = bob.getKVClient();
         ByteSequence key = bytes("app/x");
         Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, his.get(key));
@@ -119,7 +119,7 @@ class KeysTest {
     }
 
     @Test
-    void passwordSetAnew() throws Exception {
+    void clientLogsInAgainAfterPasswordChange() throws Exception {
         ByteSequence key = bytes("app/new");
         BlockingQueue<String> told = new LinkedBlockingQueue<>();
         WatchOption option = WatchOption.builder().withCreateNotify(true).build();

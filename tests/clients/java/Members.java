@@ -13,7 +13,7 @@ import java.nio.file.Path;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
-/** The members that the tests ask, with auth on: alice may read and write everything under {@code app/}, bob nothing. */
+/** The cluster under test, with auth enabled. alice can read and write keys under {@code app/}; bob has no permissions. */
 final class Members {
     static final boolean IS_ETCD = Path.of(System.getenv("SERVER")).endsWith("etcd");
     static final String DENIED = "etcdserver: permission denied";
@@ -40,7 +40,7 @@ final class Members {
         return logIn(name, name + "pw");
     }
 
-    /** Makes the users and switches auth on, once for all tests. */
+    /** Creates the users and enables auth, once for all tests. */
     private static synchronized void guard() throws Exception {
         if (guarded) {
             return;
@@ -61,7 +61,7 @@ final class Members {
         guarded = true;
     }
 
-    /** Claims that this call is refused with this code and text, and gives the exception behind it if there is one. */
+    /** Asserts that the call fails with the given code and message, and returns the cause of the failure, if any. */
     static Throwable assertRefused(ErrorCode code, String text, CompletableFuture<?> call) {
         Throwable error = assertThrows(ExecutionException.class, call::get).getCause();
         assertRefusal(code, text, error);

@@ -10,7 +10,7 @@ const hosts = process.env.ENDPOINTS.split(',');
 
 const open = [];
 
-/** A client of all members, for a user or for nobody. */
+/** Returns a client for all members. The client is anonymous if no user name is given. */
 function client(username, password = `${username}pw`) {
   const made = new Etcd3({ hosts, auth: username && { username, password } });
   open.push(made);

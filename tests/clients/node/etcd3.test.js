@@ -24,7 +24,7 @@ before(async () => {
 });
 after(cluster.close);
 
-/** Claims an error of this class with this text. */
+/** Returns a validator that asserts the class and the message of an error. */
 const refusal = (kind, text) => (error) => {
   assert.deepEqual([error.constructor, error.message], [kind, text]);
   return true;
@@ -56,7 +56,7 @@ test('keys', async () => {
   assert.equal(await keys.get('1'), null);
 });
 
-test('who may not', async () => {
+test('requests without permission are denied', async () => {
   await assert.rejects(bob.get('app/x'), denied);
   await assert.rejects(bob.put('app/x').value('1'), denied);
   await assert.rejects(bob.delete().key('app/x'), denied);
@@ -94,7 +94,7 @@ test('lease', async () => {
   await assert.rejects(lease.put('app/leased').value('2'), EtcdLeaseInvalidError);
 });
 
-test('a lease that nobody keeps alive takes its keys with it', async () => {
+test('lease expiry deletes the attached keys', async () => {
   const watcher = await alice.watch().key('app/short').create();
   const deleted = once(watcher, 'delete');
   await alice.lease(1, { autoKeepAlive: false }).put('app/short').value('1');
@@ -131,7 +131,7 @@ test('election', async () => {
   await observer.cancel();
 });
 
-test('a password is set anew, and the client logs in again', async () => {
+test('the client logs in again after a password change', async () => {
   const watcher = await alice.watch().key('app/new').create();
   const ended = once(watcher, 'error');
   await cluster.client('root').user('alice').setPassword('alicepw');
@@ -146,7 +146,7 @@ test('a password is set anew, and the client logs in again', async () => {
   refusal(EtcdInvalidAuthTokenError, text)(error);
 });
 
-test('a member dies, and the client goes on with the others', async () => {
+test('the client fails over when a member is killed', async () => {
   const watcher = await alice.watch().prefix('app/after/').create();
   const seen = [];
   const last = new Promise((resolve) => {

@@ -1,4 +1,4 @@
-"""A PostgreSQL server and the Patroni that looks after it, as a user who is not root."""
+"""A PostgreSQL server and the Patroni process that manages it, both running as a non-root user."""
 
 import json
 import os
@@ -19,7 +19,7 @@ BINARIES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), key=lambda eac
 
 
 def free_port() -> int:
-    """A port below those that Linux gives to connections: one of these could take it while the node is down."""
+    """Returns a free port below the ephemeral range, so no connection can take it while the node is down."""
     while True:
         port = random.randrange(10_000, 32_768)
         with socket.socket() as probe:
@@ -43,7 +43,7 @@ class Node:
             os.chown(self.directory, pwd.getpwnam("postgres").pw_uid, -1)
 
     def configure(self, store: dict, tags: dict) -> None:
-        """Writes the configuration. A Patroni that runs reads it when it is told to."""
+        """Writes the configuration file. A running Patroni reloads it on SIGHUP."""
         local = f"127.0.0.1:{self.port}"
         configuration = {
             "scope": "orders",
@@ -78,7 +78,7 @@ class Node:
         self.patroni.send_signal(which)
 
     def status(self) -> dict:
-        """What Patroni says of itself; nothing while it does not answer."""
+        """Returns the status from Patroni's REST API, or an empty dict if Patroni does not respond."""
         try:
             with urllib.request.urlopen(f"http://{self.api}/patroni", timeout=2) as answer:
                 return json.load(answer)
@@ -86,7 +86,7 @@ class Node:
             return {}
 
     def logins(self) -> int:
-        """How often Patroni has asked for a token."""
+        """Returns the number of login attempts in Patroni's log."""
         return (self.directory / "log").read_text().count("Trying to authenticate on Etcd")
 
     def connect(self) -> psycopg.Connection:
@@ -96,7 +96,7 @@ class Node:
         )
 
     def postgresql(self) -> list[psutil.Process]:
-        """The server's processes, the first one first."""
+        """Returns the PostgreSQL processes, starting with the postmaster."""
         try:
             first = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
             is_ours = str(self.data) in first.cmdline()
@@ -105,7 +105,7 @@ class Node:
             return []
 
     def crash(self) -> None:
-        """Ends all of it at once, as if its machine had lost its power."""
+        """Kills Patroni and all PostgreSQL processes, simulating a power loss."""
         if self.patroni:
             self.patroni.kill()
             self.patroni.wait()

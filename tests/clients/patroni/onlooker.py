@@ -1,4 +1,4 @@
-"""Looks at all PostgreSQL servers without a pause, and remembers whether two of them ever were primary at the same time."""
+"""Polls the PostgreSQL servers continuously and records whether two of them were ever primary at the same time."""
 
 import threading
 
@@ -18,7 +18,7 @@ class Onlooker:
         self.thread.start()
 
     def is_primary(self, node: Node) -> bool:
-        """Whether that server takes writes; one that does not answer takes none that anybody could know of."""
+        """Whether the node accepts writes. A node that does not respond cannot acknowledge any, so it is not primary."""
         try:
             if node.name not in self.connections:
                 self.connections[node.name] = node.connect()
@@ -41,4 +41,4 @@ class Onlooker:
         for connection in self.connections.values():
             connection.close()
         assert self.seen is None, self.seen
-        assert self.looks > 100, f"looked only {self.looks} times"
+        assert self.looks > 100, f"the nodes were polled only {self.looks} times"

@@ -1,6 +1,6 @@
-"""A primary and its standby under Patroni, while members, tokens, passwords and at last the primary itself fail.
+"""Runs a primary and a standby under Patroni through member crashes, token expiry, a password change and a failover.
 
-Patroni asks the members who leads, as a user who may touch nothing but its own keys. Whatever happens, there are never two primaries.
+Patroni logs in as a user with access to its own keys only. There must never be two primaries at the same time.
 """
 
 import math
@@ -37,7 +37,7 @@ def say(what: str) -> None:
 def wait_until(what: str, holds, patience_s: float = PATIENCE_S) -> None:
     until = time.monotonic() + patience_s
     while not holds():
-        assert time.monotonic() < until, f"not within {patience_s} s: {what}"
+        assert time.monotonic() < until, f"timed out after {patience_s} s waiting until {what}"
         time.sleep(0.1)
 
 
@@ -49,14 +49,14 @@ def configure(nodes: list[Node], store: Store, password: int) -> None:
 
 
 def goes_on(primary: Node, standby: Node, what: str) -> None:
-    """Both have reached the members after this moment, and what the one takes the other one gets."""
+    """Checks that both nodes still reach the cluster and that a write on the primary is replicated to the standby."""
     now = math.ceil(time.time())
     for node in (primary, standby):
-        wait_until(f"{node.name} reaches the members", lambda: node.status().get("dcs_last_seen", 0) > now)
+        wait_until(f"{node.name} reaches the cluster", lambda: node.status().get("dcs_last_seen", 0) > now)
     with primary.connect() as connection:
         connection.execute("CREATE TABLE IF NOT EXISTS notes (what text)")
         connection.execute("INSERT INTO notes VALUES (%s)", [what])
-    wait_until(f"{standby.name} has what {primary.name} took", lambda: has_note(standby, what))
+    wait_until(f"{standby.name} has replicated the write from {primary.name}", lambda: has_note(standby, what))
     role = primary.status()["role"]
     assert role == "primary", f"{primary.name} is {role} after: {what}"
     say(what)
@@ -71,31 +71,31 @@ def has_note(node: Node, what: str) -> bool:
 
 
 def disturb(store: Store, first: Node, second: Node) -> None:
-    """What a cluster has to live through without another primary."""
+    """Injects faults that must not cause a failover: member crashes, token expiry and a password change."""
     for name in store.names:
         store.kill(name)
-        goes_on(first, second, f"{name} is dead")
+        goes_on(first, second, f"{name} was killed")
         store.restart(name)
-    goes_on(first, second, "all members are back")
+    goes_on(first, second, "all members were restarted")
 
     # Every request keeps the token alive, so pause the standby's Patroni for longer than the token TTL.
     before = second.logins()
     second.signal(signal.SIGSTOP)
     time.sleep(TOKEN_TTL_S + 2)
     second.signal(signal.SIGCONT)
-    goes_on(first, second, "the standby's token has ended")
-    assert second.logins() > before, f"{second.name} still has the token of before"
+    goes_on(first, second, "the standby's token expired")
+    assert second.logins() > before, f"{second.name} did not log in again after its token expired"
 
     configure([first, second], store, password=1)
     for node in (first, second):
         node.signal(signal.SIGHUP)
-        wait_until(f"{node.name} reads its configuration", lambda: node.status().get("tags") == {"password": 1})
-    goes_on(first, second, "both know the next password")
+        wait_until(f"{node.name} reloads its configuration", lambda: node.status().get("tags") == {"password": 1})
+    goes_on(first, second, "both nodes loaded the new password")
     before = first.logins(), second.logins()
     store.change_password(USER, PASSWORDS[1])
-    goes_on(first, second, "the password is another one")
+    goes_on(first, second, "the password was changed")
     for node, logins in zip((first, second), before):
-        wait_until(f"{node.name} logs in with it", lambda: node.logins() > logins)
+        wait_until(f"{node.name} logs in with the new password", lambda: node.logins() > logins)
 
 
 def take_over(first: Node, second: Node) -> None:
@@ -103,9 +103,9 @@ def take_over(first: Node, second: Node) -> None:
     first.crash()
     limit_s = SETTINGS["ttl"] + TAKEOVER_S
     wait_until(f"{second.name} takes over", lambda: second.status().get("role") == "primary", limit_s)
-    say(f"{second.name} has taken over, {time.monotonic() - killed:.1f} s after the death of {first.name}")
+    say(f"{second.name} took over {time.monotonic() - killed:.1f} s after {first.name} was killed")
     first.start()
-    goes_on(second, first, f"{first.name} is back, as a standby")
+    goes_on(second, first, f"{first.name} rejoined as a standby")
 
 
 def play(directory: pathlib.Path, packages: pathlib.Path, ends: list) -> None:
@@ -114,20 +114,20 @@ def play(directory: pathlib.Path, packages: pathlib.Path, ends: list) -> None:
     store.start(TOKEN_TTL_S)
     store.enable_auth(USER, PASSWORDS[0], PREFIX)
     refused = store.status_of_put("/elsewhere", store.login(USER, PASSWORDS[0]))
-    assert refused == 403, f"a key outside of {PREFIX}: {refused}"
+    assert refused == 403, f"put outside {PREFIX}: expected status 403, got {refused}"
 
     first, second = nodes = [Node(name, directory, packages, SETTINGS) for name in ("first", "second")]
     ends += [node.crash for node in nodes]
     configure(nodes, store, password=0)
     first.start()
-    wait_until("the first one is primary", lambda: first.status().get("role") == "primary")
+    wait_until("the first node is primary", lambda: first.status().get("role") == "primary")
     second.start()
     onlooker = Onlooker(nodes)
-    goes_on(first, second, "there are a primary and a standby")
+    goes_on(first, second, "the primary and the standby are running")
     disturb(store, first, second)
     take_over(first, second)
     onlooker.finish()
-    say(f"never two primaries, in {onlooker.looks} looks")
+    say(f"never saw two primaries in {onlooker.looks} polls")
 
 
 def main() -> None:

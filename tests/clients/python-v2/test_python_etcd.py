@@ -1,4 +1,4 @@
-"""python-etcd: keys, watches, users and roles of the v2 API, at all members of a cluster."""
+"""Tests keys, watches, users and roles of the v2 API with python-etcd, connected to all members of a cluster."""
 
 import os
 import threading
@@ -30,7 +30,7 @@ class Keys(unittest.TestCase):
         with self.assertRaises(etcd.EtcdKeyNotFound):
             self.client.read("/app/x")
 
-    def test_conditions(self):
+    def test_conditional_writes(self):
         self.client.write("/app/cas", "one", prevExist=False)
         with self.assertRaises(etcd.EtcdAlreadyExist):
             self.client.write("/app/cas", "two", prevExist=False)
@@ -50,7 +50,7 @@ class Keys(unittest.TestCase):
         with self.assertRaises(etcd.EtcdNotFile):
             self.client.write("/list/deep", "a value")
 
-    def test_in_order(self):
+    def test_in_order_keys_sort_by_creation(self):
         names = [self.client.write("/queue", value, append=True).key for value in ["one", "two"]]
         self.assertEqual(names, sorted(names))
         queue = self.client.read("/queue", sorted=True).children
@@ -90,7 +90,7 @@ class Keys(unittest.TestCase):
 
 
 class Users(unittest.TestCase):
-    """What it finds it leaves as it was, since the other tests ask as nobody."""
+    """Tests users and roles. Disables auth again at the end, because the other tests use anonymous clients."""
 
     def test_users_and_roles(self):
         admin = client(username="root", password="rootpw", allow_redirect=True)

@@ -1,4 +1,4 @@
-"""The members that the tests ask, and their users: alice may read and write what the tests keep, bob nothing."""
+"""The cluster under test and its users. alice can read and write the keys of the tests; bob has no permissions."""
 
 import base64
 import functools
@@ -23,7 +23,7 @@ def encoded(key: str) -> str:
 
 @functools.cache
 def guard() -> None:
-    """Makes the users and switches auth on, for all tests together."""
+    """Creates the users and enables auth, once for all tests."""
     client = anyone()
 
     def ask(path: str, **body) -> None:

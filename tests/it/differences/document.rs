@@ -37,7 +37,7 @@ pub(super) fn rows() -> Vec<DocumentedRow> {
 fn parse_row(line: &str) -> DocumentedRow {
     let cells: Vec<&str> = line.split('|').map(str::trim).collect();
     let [_, id, _, etcd, ours, _, _] = cells[..] else {
-        panic!("a row has five cells: {line}");
+        panic!("expected five cells in the row: {line}");
     };
     DocumentedRow {
         id: first_code_span(id),
@@ -50,7 +50,7 @@ fn parse_row(line: &str) -> DocumentedRow {
 
 fn first_code_span(cell: &str) -> String {
     let span = cell.split('`').nth(1);
-    span.unwrap_or_else(|| panic!("a cell without a code span: {cell}"))
+    span.unwrap_or_else(|| panic!("the cell has no code span: {cell}"))
         .to_owned()
 }
 
@@ -61,7 +61,8 @@ fn releases(cell: &str, word: &str) -> Vec<EtcdVersion> {
     };
     let listed = rest.split([' ', ',', ';']).next().unwrap_or_default();
     let version = |text: &str| {
-        EtcdVersion::parse(text).unwrap_or_else(|| panic!("{text} in {cell} is no release"))
+        EtcdVersion::parse(text)
+            .unwrap_or_else(|| panic!("invalid version {text} in the cell {cell}"))
     };
     listed.split('/').map(version).collect()
 }

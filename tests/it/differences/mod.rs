@@ -53,7 +53,8 @@ impl ResponseDiff<'_> {
     fn is_before(&self, releases: &str) -> bool {
         let releases: Option<Vec<EtcdVersion>> =
             releases.split('/').map(EtcdVersion::parse).collect();
-        self.version.is_before(&releases.expect("releases"))
+        self.version
+            .is_before(&releases.expect("the list contains only valid versions"))
     }
 }
 
@@ -99,9 +100,12 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
     assert_eq!(
         in_document.len(),
         documented.len(),
-        "a name stands in two rows"
+        "two rows of docs/differences.md have the same name"
     );
-    assert_eq!(in_document, checked, "rows of the document, and checks");
+    assert_eq!(
+        in_document, checked,
+        "the rows of docs/differences.md (left) do not match the checks (right)"
+    );
     let mut mismatches = check_rows(&documented, RowCheck::all(), &[]);
     mismatches.extend(check_rows(&documented, jwt::ROWS.iter(), &[jwt::flag()]));
     mismatches.extend(check_rows(
@@ -111,7 +115,7 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
     ));
     assert!(
         mismatches.is_empty(),
-        "the document is wrong:\n{}",
+        "docs/differences.md does not match the servers:\n{}",
         mismatches.join("\n")
     );
 }
@@ -136,7 +140,7 @@ fn check_rows(
         let documented = documented
             .iter()
             .find(|documented| documented.id == row.id)
-            .expect("compared above");
+            .expect("every check has a row in the document");
         compare(
             documented,
             "Gatehouse",
@@ -154,7 +158,10 @@ fn check_rows(
                     &mut mismatches,
                 );
             }
-            Some((version, _)) => eprintln!("{}: not of etcd {:?}", row.id, version.0),
+            Some((version, _)) => eprintln!(
+                "{}: skipped because the row does not apply to etcd {:?}",
+                row.id, version.0
+            ),
             None => {}
         }
     }
@@ -170,7 +177,7 @@ fn compare(
 ) {
     if documented != actual {
         mismatches.push(format!(
-            "{}: {server} is said to show `{documented}` and shows `{actual}`",
+            "{}: the document says that {server} returns `{documented}`, but it returns `{actual}`",
             row.id
         ));
     }

@@ -49,16 +49,16 @@ fn random_calls_match_etcd_except_for_documented_differences() {
     }
     let seconds = start.elapsed().as_secs_f64();
     eprintln!(
-        "{} calls in {seconds:.1} s, and by call [ok, refused]: {:?}",
+        "{} calls in {seconds:.1} s; [successes, errors] by call: {:?}",
         totals.calls, totals.outcomes
     );
     eprintln!("differences by row: {:?}", totals.explained);
     for (call, [ok, errors]) in totals.outcomes {
-        assert!(ok > 0, "{call} never gets anywhere");
+        assert!(ok > 0, "{call} never succeeded");
         // Gatehouse answers AuthStatus for every caller.
         assert!(
             errors > 0 || call == "AuthStatus",
-            "{call} is never refused"
+            "{call} never returned an error"
         );
     }
 }
@@ -69,7 +69,7 @@ fn seeds() -> Range<u64> {
     };
     let (from, to) = text
         .split_once("..")
-        .expect("two numbers with two dots between");
+        .expect("GATEHOUSE_DIFFERENTIAL_SEEDS has the form FROM..TO");
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
@@ -119,9 +119,13 @@ fn report(seed: u64, number: usize, found: &UnexplainedDiff, minimised: &[Step])
         etcd.outcome, ours.outcome
     );
     if !rows.is_empty() {
-        let _ = writeln!(text, "  after {rows:?} {resync_error}");
+        let _ = writeln!(text, "  after the resync for {rows:?} {resync_error}");
     }
-    let _ = writeln!(text, "these {} steps lead there:", minimised.len());
+    let _ = writeln!(
+        text,
+        "these {} steps reproduce the difference:",
+        minimised.len()
+    );
     for Step { caller, request } in minimised {
         let _ = writeln!(text, "  {caller:?}: {request:?}");
     }

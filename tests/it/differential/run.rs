@@ -134,14 +134,14 @@ impl DifferentialRun {
                 for request in &requests {
                     let response = self.etcd.as_root(request).await;
                     if let Err(error) = response.outcome {
-                        return Err(format!("etcd refuses {request:?}: {error}"));
+                        return Err(format!("etcd rejected {request:?}: {error}"));
                     }
                 }
                 // After the resync, etcd must list the same permissions as Gatehouse.
                 if matches!(request, Request::RoleGet(_)) {
                     *etcd = self.etcd.as_root(request).await;
                     if etcd.sorted_permissions() != ours.sorted_permissions() {
-                        return Err("etcd still differs".to_owned());
+                        return Err("etcd still lists different permissions".to_owned());
                     }
                 }
             }

@@ -39,7 +39,7 @@ pub(super) fn shrink(version: EtcdVersion, mut steps: Vec<Step>) -> Vec<Step> {
 
 fn last_step_differs(version: EtcdVersion, steps: &[Step]) -> bool {
     let mut run = DifferentialRun::start(version);
-    let (last, before) = steps.split_last().expect("there is a last step");
+    let (last, before) = steps.split_last().expect("the list of steps is not empty");
     block_on(async {
         for step in before {
             if run.execute(step).await.is_err() {

@@ -55,7 +55,9 @@ fn member_with_jwts_survives_malformed_messages() {
 
 fn env_number(name: &str, default: u64) -> u64 {
     let value = std::env::var(name).ok();
-    value.map_or(default, |value| value.parse().expect("a number"))
+    value.map_or(default, |value| {
+        value.parse().expect("the environment variable is a number")
+    })
 }
 
 fn fuzz_member(tokens: &str) {
@@ -80,7 +82,7 @@ fn fuzz_member(tokens: &str) {
     );
     let log = cluster.members[0].log();
     assert!(!log.contains("panicked"), "{log}");
-    eprintln!("{sent:#?}, {grown} bytes more");
+    eprintln!("responses by code: {sent:#?}; memory grew by {grown} bytes");
 }
 
 /// Sends all messages and returns the number of responses by status code.
@@ -160,7 +162,9 @@ async fn send(
             raw.call(call, token.clone(), message.clone()),
         );
         let response = response.await.unwrap_or_else(|_| {
-            panic!("{call} with {token:?} and {message:?} has no answer after {RESPONSE_TIMEOUT:?}")
+            panic!(
+                "{call} with {token:?} and {message:?} got no response within {RESPONSE_TIMEOUT:?}"
+            )
         });
         if let Err(status) = &response {
             let context = format!("{call} with {token:?} and {message:?}: {status}");

@@ -19,7 +19,8 @@ fn path(call: &str) -> PathAndQuery {
         _ => "Auth",
     };
     let path = format!("/etcdserverpb.{service}/{call}");
-    path.parse().expect("names of calls are letters")
+    path.parse()
+        .expect("an RPC name is a valid URI path segment")
 }
 
 /// gRPC connection that sends raw bytes instead of encoded messages.
@@ -27,7 +28,7 @@ pub(super) struct RawClient(Channel);
 
 /// Open gRPC stream that the client neither closes nor reads.
 pub(super) struct IdleStream(
-    #[expect(dead_code, reason = "it is held, not read")] Streaming<Bytes>,
+    #[expect(dead_code, reason = "the field only keeps the stream open")] Streaming<Bytes>,
 );
 
 impl RawClient {

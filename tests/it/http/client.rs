@@ -23,7 +23,7 @@ impl HttpResponse {
         let status = lines.next().unwrap_or_default();
         let status = status.split(' ').nth(1).and_then(|code| code.parse().ok());
         HttpResponse {
-            status: status.unwrap_or_else(|| panic!("no answer of HTTP's: {text:?}")),
+            status: status.unwrap_or_else(|| panic!("not an HTTP response: {text:?}")),
             headers: lines.collect(),
             body: body.to_owned(),
         }

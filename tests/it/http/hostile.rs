@@ -81,11 +81,15 @@ fn oversized_and_ambiguous_requests_are_rejected_with_bounded_memory() {
     );
     for (what, request, expected) in [
         ("a body that is too long", &with_length, &[429][..]),
-        ("one in parts", &chunked, &[429]),
+        ("a chunked body that is too long", &chunked, &[429]),
         ("a header that is too long", &headers, &[431]),
         ("too many headers", &many, &[431]),
-        ("two lengths", &lengths, &[400]),
-        ("a length and parts", &both, &[400]),
+        ("two Content-Length headers", &lengths, &[400]),
+        (
+            "Content-Length together with chunked encoding",
+            &both,
+            &[400],
+        ),
     ] {
         let start = Instant::now();
         let response = send_raw(&address, request.as_bytes());

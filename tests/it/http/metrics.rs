@@ -119,7 +119,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
     let own = MetricsScrape::fetch(&cluster.members[0].address());
     // etcd exports the peer round-trip metric only after a while.
-    let theirs = eventually("etcd's peer", || {
+    let theirs = eventually("etcd's peer round-trip metric", || {
         let metrics = MetricsScrape::fetch(&etcd.address());
         let name = "etcd_network_peer_round_trip_time_seconds";
         metrics.schemas.contains_key(name).then_some(metrics)
@@ -142,7 +142,10 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
             .schemas
             .keys()
             .find(|name| matches_pattern(name, pattern));
-        assert_eq!(served, None, "{pattern} is said not to be there");
+        assert_eq!(
+            served, None,
+            "{pattern} is served, but docs/metrics.md lists it as missing"
+        );
     }
 }
 
@@ -235,7 +238,9 @@ fn watch_and_lease_metrics_are_counted() {
     let open = streams("grpc_server_started_total") - streams("grpc_server_handled_total");
     assert_eq!(open, 1.0);
     drop(watch);
-    eventually("its end", || (watches() == 0.0).then_some(()));
+    eventually("the watcher count to drop to zero", || {
+        (watches() == 0.0).then_some(())
+    });
 }
 
 #[test]
@@ -258,7 +263,7 @@ fn leader_failure_shows_in_peer_metrics() {
     let others = cluster.members.iter().enumerate();
     let others = others.filter(|(at, _)| *at != leader);
     let others: Vec<String> = others.map(|(_, member)| member.address()).collect();
-    let successor = eventually("a successor", || {
+    let successor = eventually("a new leader", || {
         others.iter().find(|other| is_leader(other))
     });
     let metrics = eventually("lost messages", || {
@@ -290,7 +295,8 @@ fn promtool_reports_no_warnings_beyond_those_for_etcd() {
     let cluster = Cluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
     http_request(&address, "GET /readyz", &[], "");
-    let own = promtool_warnings(&MetricsScrape::fetch(&address)).expect("promtool can read it");
+    let own =
+        promtool_warnings(&MetricsScrape::fetch(&address)).expect("promtool can parse the metrics");
     if EtcdVersion::installed().is_some() {
         let etcd = EtcdCluster::start_in(scratch_dir(), 2, &[]);
         let theirs = promtool_warnings(&MetricsScrape::fetch(&etcd.address())).unwrap();

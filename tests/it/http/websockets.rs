@@ -41,7 +41,14 @@ impl WebSocketClient {
     /// Sends a short text frame. Clients must mask their frames, so this uses an all-zero mask, which changes nothing.
     fn send_text(&mut self, text: &str) {
         let length = u8::try_from(text.len()).ok().filter(|length| *length < 126);
-        let mut frame = vec![TEXT, 0x80 | length.expect("a short text"), 0, 0, 0, 0];
+        let mut frame = vec![
+            TEXT,
+            0x80 | length.expect("the text is shorter than 126 bytes"),
+            0,
+            0,
+            0,
+            0,
+        ];
         frame.extend_from_slice(text.as_bytes());
         self.stream.get_mut().write_all(&frame).unwrap();
     }
@@ -141,7 +148,9 @@ fn closing_websocket_cancels_its_call() {
     waiter.send_text(r#"{"name":"bA=="}"#);
     crate::harness::eventually("a waiter's key", || (keys() == "2").then_some(()));
     drop(waiter);
-    crate::harness::eventually("its end", || (keys() == "1").then_some(()));
+    crate::harness::eventually("the deletion of the waiter's key", || {
+        (keys() == "1").then_some(())
+    });
 }
 
 #[test]

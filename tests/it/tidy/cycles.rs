@@ -227,9 +227,9 @@ fn files_have_no_dependency_cycles() {
     for folder in CRATES {
         let files = ModuleTree::parse(folder, &sources(&[folder]));
         let edges = files.file_cycles().into_iter();
-        found.extend(edges.map(|(from, to)| format!("{from} leads to {to}")));
+        found.extend(edges.map(|(from, to)| format!("{from} depends on {to}")));
     }
-    assert_none("files know each other in a circle", found);
+    assert_none("files form a dependency cycle", found);
 }
 
 #[test]
@@ -238,9 +238,9 @@ fn folders_have_no_dependency_cycles() {
     for folder in CRATES {
         let files = ModuleTree::parse(folder, &sources(&[folder]));
         let edges = files.folder_cycles().into_iter();
-        found.extend(edges.map(|(from, to)| format!("{folder}/{from} leads to {folder}/{to}")));
+        found.extend(edges.map(|(from, to)| format!("{folder}/{from} depends on {folder}/{to}")));
     }
-    assert_none("folders know each other in a circle", found);
+    assert_none("folders form a dependency cycle", found);
 }
 
 /// Tests the cycle detection itself, on a synthetic crate of four files.

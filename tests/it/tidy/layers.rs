@@ -174,7 +174,7 @@ fn assert_layers(folder: &str, layers: &LayerTable) {
         let above = |name: &&str| layers[..at].iter().any(|(known, _)| known == name);
         assert!(
             allowed.iter().all(above),
-            "{folder}: {module} may name what stands behind it"
+            "{folder}: the row of {module} lists a module that is not in an earlier row"
         );
         let own = |source: &&SourceFile| is_in_module(module, &source.path[folder.len() + 1..]);
         assert!(
@@ -206,7 +206,10 @@ fn assert_layers(folder: &str, layers: &LayerTable) {
                 }
             }
         }
-        assert_none("a module names what stands behind it", found);
+        assert_none(
+            "a module uses a module that its layer does not allow",
+            found,
+        );
     }
 }
 
@@ -230,7 +233,7 @@ fn server_modules_respect_layering() {
 fn architecture_document_lists_every_module() {
     let document =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
-    let document = document.expect("there is a map");
+    let document = document.expect("ARCHITECTURE.md can be read");
     let missing = SERVER.iter().map(|(module, _)| ("src", module));
     let missing = missing
         .chain(
@@ -245,7 +248,7 @@ fn architecture_document_lists_every_module() {
         })
         .map(|(folder, module)| format!("{folder}/{module}"))
         .collect();
-    assert_none("ARCHITECTURE.md does not name a room", missing);
+    assert_none("ARCHITECTURE.md does not list these modules", missing);
 }
 
 #[test]
@@ -262,5 +265,8 @@ fn simulator_modules_respect_layering() {
             !has_module && !["lib.rs", "main.rs"].contains(&path)
         })
         .collect();
-    assert_none("a file of the simulator stands in no room", unassigned);
+    assert_none(
+        "these simulator files belong to no module of the layering table",
+        unassigned,
+    );
 }

@@ -21,11 +21,15 @@ fn sources(folders: &[&str]) -> Vec<SourceFile> {
     let mut queue: Vec<PathBuf> = folders.iter().map(|folder| root.join(folder)).collect();
     while let Some(path) = queue.pop() {
         if path.is_dir() {
-            let entries = fs::read_dir(&path).expect("a folder of the project can be listed");
-            queue.extend(entries.map(|entry| entry.expect("an entry can be read").path()));
+            let entries = fs::read_dir(&path).expect("the source folder can be listed");
+            queue.extend(
+                entries.map(|entry| entry.expect("the directory entry can be read").path()),
+            );
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(&path).expect("a source can be read");
-            let path = path.strip_prefix(root).expect("it lies below the root");
+            let text = fs::read_to_string(&path).expect("the source file can be read");
+            let path = path
+                .strip_prefix(root)
+                .expect("the file is inside the project root");
             found.push(SourceFile {
                 path: path.display().to_string(),
                 text,
@@ -90,7 +94,10 @@ fn state_machine_uses_no_io_clock_or_concurrency() {
         "crate::credential",
         "crate::pb",
     ];
-    assert_none("src/state is pure", offenders(&["src/state"], &words, &[]));
+    assert_none(
+        "src/state must not use I/O, clocks, randomness, concurrency or higher layers",
+        offenders(&["src/state"], &words, &[]),
+    );
 }
 
 #[test]
@@ -105,11 +112,11 @@ fn checker_does_not_depend_on_server_or_simulator() {
         "redb::",
     ];
     assert_none(
-        "the judge reads histories and nothing else",
+        "the checker (sim/judge) must not use the server, the simulator or their runtimes",
         offenders(&["sim/judge"], &words, &[]),
     );
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("sim/judge/Cargo.toml");
-    let manifest = fs::read_to_string(manifest).expect("the judge has a manifest");
+    let manifest = fs::read_to_string(manifest).expect("sim/judge/Cargo.toml can be read");
     for word in [
         "madsim",
         "tokio",
@@ -117,7 +124,10 @@ fn checker_does_not_depend_on_server_or_simulator() {
         "gatehouse.workspace",
         "gatehouse-sim",
     ] {
-        assert!(!manifest.contains(word), "the judge needs no {word}");
+        assert!(
+            !manifest.contains(word),
+            "sim/judge/Cargo.toml must not depend on {word}"
+        );
     }
 }
 
@@ -125,7 +135,7 @@ fn checker_does_not_depend_on_server_or_simulator() {
 #[test]
 fn every_test_named_in_behaviours_document_exists() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
-    let document = fs::read_to_string(document).expect("there is a list of behaviours");
+    let document = fs::read_to_string(document).expect("docs/behaviours.md can be read");
     let sources = sources(&["src", "tests"]);
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let exists = |name: &str| {
@@ -140,9 +150,15 @@ fn every_test_named_in_behaviours_document_exists() {
     let names: Vec<&str> = tests
         .flat_map(|cell| cell.split('`').skip(1).step_by(2))
         .collect();
-    assert!(names.len() > 20, "the rows are not found");
+    assert!(
+        names.len() > 20,
+        "too few test names were parsed from docs/behaviours.md"
+    );
     let missing = names.into_iter().filter(|name| !exists(name));
-    assert_none("no such test", missing.map(ToOwned::to_owned).collect());
+    assert_none(
+        "docs/behaviours.md names tests that do not exist",
+        missing.map(ToOwned::to_owned).collect(),
+    );
 }
 
 #[test]
@@ -159,7 +175,7 @@ fn grpc_status_codes_are_assigned_in_one_file() {
     ];
     let found = offenders(&["src"], &["tonic::Code", " Code::"], &except);
     assert_none(
-        "only src/api/grpc/status.rs gives errors their gRPC code",
+        "only src/api/grpc/status.rs may map errors to gRPC codes",
         found,
     );
 }
@@ -177,7 +193,7 @@ fn protobuf_types_are_used_only_in_boundary_modules() {
         "src/server",
     ];
     assert_none(
-        "protobuf types stop at api, node and storage",
+        "protobuf types may be used only in boundary modules such as api, wire, node and storage",
         offenders(&["src"], &["crate::pb"], &except),
     );
 }
@@ -198,7 +214,10 @@ fn time_and_randomness_come_only_from_platform() {
             .into_iter()
             .filter(|line| line.contains("Instant")),
     );
-    assert_none("only src/platform asks for time or randomness", found);
+    assert_none(
+        "only src/platform may read the system clock or system randomness",
+        found,
+    );
 }
 
 #[test]
@@ -216,7 +235,7 @@ fn every_select_is_biased() {
         }
     }
     assert_none(
-        "an unbiased select differs between two runs of one seed",
+        "every select must be biased, or two runs of one seed can differ",
         found,
     );
 }
@@ -225,7 +244,7 @@ fn every_select_is_biased() {
 fn hash_maps_and_hash_sets_are_not_used() {
     let words = ["HashMap", "HashSet", "ahash", "RandomState"];
     assert_none(
-        "BTreeMap and BTreeSet only",
+        "use BTreeMap and BTreeSet, whose iteration order is deterministic",
         offenders(&["src", "sim", "live"], &words, &[]),
     );
 }
@@ -234,7 +253,7 @@ fn hash_maps_and_hash_sets_are_not_used() {
 fn code_has_no_stubs_ignored_tests_or_todo_markers() {
     let words = ["todo!(", "unimplemented!(", "#[ignore", "dbg!("];
     assert_none(
-        "a stub is a defect",
+        "stubs, ignored tests and debug macros are not allowed",
         offenders(
             &["src", "sim", "live", "tests", "benches", "proto"],
             &words,
@@ -251,7 +270,7 @@ fn code_has_no_stubs_ignored_tests_or_todo_markers() {
         }
     }
     assert_none(
-        "a mark that something is left to do belongs in an issue",
+        "track unfinished work in an issue instead of a marker comment",
         found,
     );
 }
@@ -263,7 +282,7 @@ fn every_file_starts_with_module_documentation() {
         .filter(|source| !source.text.starts_with("//!"))
         .map(|source| source.path)
         .collect();
-    assert_none("each file opens with a header", found);
+    assert_none("every file must start with a module doc comment", found);
 }
 
 #[test]
@@ -275,7 +294,10 @@ fn long_files_explain_their_length_in_header() {
         })
         .map(|source| format!("{}: {} lines", source.path, source.text.lines().count()))
         .collect();
-    assert_none("a file of more than 600 lines opens by saying why", found);
+    assert_none(
+        "the header of a file with more than 600 lines must give a reason with the words `long because`",
+        found,
+    );
 }
 
 fn header_explains_length(text: &str) -> bool {
@@ -293,7 +315,7 @@ fn modules_with_a_folder_use_mod_rs() {
         .filter(|path| root.join(path).with_extension("").is_dir())
         .collect();
     assert_none(
-        "`name/mod.rs`, not `name.rs` beside `name/`: one look into a folder shows the whole module",
+        "use `name/mod.rs` instead of `name.rs` next to `name/`, so that the folder holds the whole module",
         found,
     );
 }
@@ -320,7 +342,7 @@ fn simulator_output_does_not_use_debug_formatting() {
             }
         }
     }
-    assert_none("what people read is no debug form", found);
+    assert_none("user-facing text must not use debug formatting", found);
 }
 
 #[test]
@@ -336,7 +358,7 @@ fn secret_types_do_not_implement_display() {
         ],
         &[],
     );
-    assert_none("secrets cannot be displayed", found);
+    assert_none("secret types must not implement Display", found);
 }
 
 /// Each exemption in the checker is valid only while the manual documents the behaviour that it allows.
@@ -351,7 +373,10 @@ fn every_checker_exemption_quotes_the_manual() {
         .filter(|line| line.starts_with("| "))
         .skip(1)
         .collect();
-    assert!(rows.len() > 10, "the rows are not found");
+    assert!(
+        rows.len() > 10,
+        "too few rows were parsed from docs/exemptions.md"
+    );
     let is_quoted = |row: &str| {
         let (_, citation) = row.rsplit_once("](")?;
         let (document, quotation) = citation.split_once("): \"")?;
@@ -359,7 +384,7 @@ fn every_checker_exemption_quotes_the_manual() {
     };
     let unquoted = rows.into_iter().filter(|row| is_quoted(row) != Some(true));
     assert_none(
-        "the manual does not say that",
+        "these rows of docs/exemptions.md quote text that is not in the cited document",
         unquoted.map(ToOwned::to_owned).collect(),
     );
 }

@@ -158,7 +158,7 @@ fn empty_ttl_never_expires_and_zero_ttl_expires_immediately() {
     let (_, response) = servers.send("PUT /v2/keys/a", "value=1&ttl=");
     assert_eq!(response["node"]["ttl"], json!(null));
     servers.send_ok("PUT /v2/keys/b", "value=1&ttl=0");
-    crate::harness::eventually("the end of a key", || {
+    crate::harness::eventually("the key to expire", || {
         let (status, _) = servers
             .send_without_comparing("GET /v2/keys/b", &[], "")
             .swap_remove(0);

@@ -129,7 +129,7 @@ impl ServerPair {
         for (server, other) in self.servers.iter().zip(&responses).skip(1) {
             assert_eq!(
                 responses[0], *other,
-                "{request_line} {body}: gatehouse, then {}",
+                "{request_line} {body}: the responses of gatehouse (left) and {} (right) differ",
                 server.name
             );
         }

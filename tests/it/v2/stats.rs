@@ -30,7 +30,7 @@ fn json_structure(value: &Value) -> Value {
 fn leader_stats(addresses: &[String]) -> [Value; 2] {
     let write = http_request(&addresses[0], "PUT /v2/keys/a", &[], "");
     assert_eq!(write.status, 201);
-    eventually("a leader that has heard its followers", || {
+    eventually("a leader with responses from both followers", || {
         let is_leader = |address: &&String| {
             http_request(address, "GET /v2/stats/leader", &[], "").status == 200
         };

@@ -130,7 +130,8 @@ fn streaming_watch_sends_one_line_per_change() {
         line["node"]["key"].as_str().unwrap().to_owned()
     });
     assert_eq!(keys.collect::<Vec<_>>(), ["/d/one", "/d/two", "/d/three"]);
-    eventually("the end of the watch whose client has left", || {
-        (watchers() == 0).then_some(())
-    });
+    eventually(
+        "the watch to be removed after its client disconnected",
+        || (watchers() == 0).then_some(()),
+    );
 }

@@ -188,7 +188,7 @@ impl RecordingClient {
         };
         let text = auth_status.and_then(|auth_status| self.environment.issue(auth_status, issue));
         let token = text.map(|text| {
-            let text = text.parse().expect("a signed token is made of letters");
+            let text = text.parse().expect("a JWT is a valid ASCII header value");
             record_token(called.number, text, issue.forged, &*self.environment)
         });
         CompletedCall { token, ..called }

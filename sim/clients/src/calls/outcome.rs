@@ -111,7 +111,7 @@ mod tests {
         let Outcome::Refused { code, .. } =
             classify(&Status::permission_denied("etcdserver: permission denied"))
         else {
-            panic!("a denial is a refusal");
+            panic!("PermissionDenied must be classified as Refused");
         };
         assert_eq!(code, "PermissionDenied");
     }

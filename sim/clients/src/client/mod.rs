@@ -320,7 +320,7 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
             }
             if start.elapsed() > SETUP_TIMEOUT {
                 return Err(SetupFailure::Stuck(format!(
-                    "set-up step \"{}\" was never done",
+                    "set-up step \"{}\" did not succeed before the timeout",
                     words::describe_op(&step.op)
                 )));
             }

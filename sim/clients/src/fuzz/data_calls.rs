@@ -54,7 +54,7 @@ impl DataCallGenerator {
             DataCallKind::StreamedGet => get(rng, false, 0, true),
             // The revision may be before the first write, within the history, or in the future.
             DataCallKind::GetAtRevision => {
-                let revision = i64::try_from(rng.between(1, 25)).expect("small");
+                let revision = i64::try_from(rng.between(1, 25)).expect("the revision fits in i64");
                 get(rng, false, revision, false)
             }
             DataCallKind::Delete => delete(rng),
@@ -137,7 +137,7 @@ fn delete(rng: &mut Rng) -> Op {
 }
 
 fn compare(rng: &mut Rng) -> Compare {
-    let number = i64::try_from(rng.between(0, 4)).expect("small");
+    let number = i64::try_from(rng.between(0, 4)).expect("the number fits in i64");
     let equals = match rng.between(1, 3) {
         1 => Operand::Value("first".into()),
         2 => Operand::Version(number),

@@ -73,7 +73,7 @@ fn add_initial_leases(setup: &mut Vec<Step>, rng: &mut Rng) {
         let ttl = rng.between(INITIAL_TTL_S.0, INITIAL_TTL_S.1);
         Step::plain(Op::LeaseGrant {
             lease,
-            ttl: i64::try_from(ttl).expect("small"),
+            ttl: i64::try_from(ttl).expect("the TTL fits in i64"),
         })
     });
     setup.splice(first..first, grants);
@@ -101,7 +101,7 @@ fn generate_call(kinds: &WeightedChoices<LeaseCallKind>, rng: &mut Rng) -> Op {
     match kinds.choose(rng) {
         LeaseCallKind::Grant => Op::LeaseGrant {
             lease,
-            ttl: i64::try_from(rng.between(1, 5)).expect("small"),
+            ttl: i64::try_from(rng.between(1, 5)).expect("the TTL fits in i64"),
         },
         LeaseCallKind::Revoke => Op::LeaseRevoke { lease },
         LeaseCallKind::KeepAlive => Op::LeaseKeepAlive { lease },

@@ -18,13 +18,13 @@ impl<T: Copy> WeightedChoices<T> {
         if kept.is_empty() {
             kept.extend(rng.pick(all));
         }
-        assert!(!kept.is_empty(), "a menu has a choice");
+        assert!(!kept.is_empty(), "there must be at least one choice");
         WeightedChoices(kept)
     }
 
     /// Selects every choice in `all`, which must not be empty.
     pub(super) fn all_of(all: &[(u64, T)]) -> WeightedChoices<T> {
-        assert!(!all.is_empty(), "a menu has a choice");
+        assert!(!all.is_empty(), "there must be at least one choice");
         WeightedChoices(all.to_vec())
     }
 

@@ -36,7 +36,7 @@ pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
             defaults.snapshot_count
         },
         snapshot_part_bytes: if short_log {
-            usize::try_from(rng.between(100, 3_000)).expect("small")
+            usize::try_from(rng.between(100, 3_000)).expect("the part size fits in usize")
         } else {
             defaults.snapshot_part_bytes
         },
@@ -68,8 +68,8 @@ pub(super) fn add_auto_compaction(cluster: &mut Cluster, rng: &mut Rng) {
 
 /// Returns a random clock drift, in parts per million.
 pub(super) fn drift(rng: &mut Rng) -> i64 {
-    let drift = i64::try_from(rng.between(0, 2 * DRIFT_PPM_MAX)).expect("small");
-    drift - i64::try_from(DRIFT_PPM_MAX).expect("small")
+    let drift = i64::try_from(rng.between(0, 2 * DRIFT_PPM_MAX)).expect("the drift fits in i64");
+    drift - i64::try_from(DRIFT_PPM_MAX).expect("the drift fits in i64")
 }
 
 pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> SimpleTokenConfig {

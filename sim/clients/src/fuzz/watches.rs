@@ -64,7 +64,7 @@ fn watch(rng: &mut Rng) -> Op {
     Op::Watch {
         key: key.into(),
         range_end: range_end.into(),
-        start_revision: i64::try_from(start).expect("small"),
+        start_revision: i64::try_from(start).expect("the revision fits in i64"),
         for_ms: rng.between(50, FOR_MS_MAX),
     }
 }

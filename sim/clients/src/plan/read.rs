@@ -20,7 +20,7 @@ pub enum ReadError {
         cause: std::io::Error,
     },
     /// The file exceeds the size limit for plans.
-    #[error("{path}: {bytes} bytes are too many for a plan, the limit is {FILE_BYTES_MAX}")]
+    #[error("{path}: plan file is too large: {bytes} bytes, the limit is {FILE_BYTES_MAX}")]
     TooLarge {
         /// Path of the file.
         path: PathBuf,

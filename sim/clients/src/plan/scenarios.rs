@@ -35,7 +35,7 @@ pub enum ScenarioError {
         cause: io::Error,
     },
     /// The directory contains no scenario files.
-    #[error("{}: no *.toml in it", path.display())]
+    #[error("{}: the directory contains no *.toml files", path.display())]
     Empty {
         /// The directory that was searched.
         path: PathBuf,

@@ -9,7 +9,8 @@ const LEADING_FIELDS: [&str; 4] = ["version", "name", "why", "seeds"];
 
 /// Formats `plan` as TOML. [`super::read`] parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
-    let mut table = toml::Table::try_from(plan).expect("a plan has no values that TOML lacks");
+    let mut table =
+        toml::Table::try_from(plan).expect("every value in a plan can be represented in TOML");
     let mut take = |name: &str| match table.remove(name) {
         Some(Value::Array(all)) => all,
         _ => Vec::new(),

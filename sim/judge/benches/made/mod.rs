@@ -133,5 +133,5 @@ fn write_event(text: &mut String, client: u64, stage: &str, call: &Call) {
         text,
         "{{:process {client}, :type :{stage}, :f :{function}, :key \"{key}\", :value {value}}}"
     )
-    .expect("a String takes everything");
+    .expect("writing to a String cannot fail");
 }

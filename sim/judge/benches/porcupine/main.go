@@ -94,7 +94,7 @@ func read(text string) (porcupine.Model, []porcupine.Event, error) {
 			model = keyValue
 			process, stage, function, key, value = found[1], found[2], found[3], found[4], found[5]
 		} else {
-			return model, nil, fmt.Errorf("line %d is no event", number+1)
+			return model, nil, fmt.Errorf("line %d is not a valid event", number+1)
 		}
 		client, _ := strconv.Atoi(process)
 		if stage == "invoke" {

@@ -353,7 +353,7 @@ mod tests {
         assert_eq!(
             disturbances.first_stable_for(10, 10),
             None,
-            "disturbed at 20, and then it ends"
+            "disturbed at 20, where the history ends"
         );
     }
 }

@@ -62,8 +62,8 @@ fn check_use(
     }
     let expired_ms = earliest.saturating_sub(signed.expires_us) / 1_000;
     let sentence = format!(
-        "{} was allowed at index {index}, although the time of its token, that of call {}, had been over for {expired_ms} ms \
-         on the clock of n{}",
+        "{} was allowed at index {index}, but its JWT (from call {}) had expired {expired_ms} ms earlier on n{}'s \
+         clock",
         describe::call(call),
         signed.call,
         call.member
@@ -97,7 +97,7 @@ fn check_issued_ttl(evidence: &RunEvidence<'_>, signed: &Signed) -> Option<Prope
     };
     let valid_ms = signed.expires_us.saturating_sub(latest) / 1_000;
     let sentence = format!(
-        "{} gave a token that lives for {valid_ms} ms on the clock of n{}, and tokens live for {} s",
+        "{} issued a JWT valid for {valid_ms} ms on n{}'s clock, but the token TTL is {} s",
         describe::call(login),
         login.member,
         rules.ttl_s

@@ -148,7 +148,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
             .saturating_sub(lease.renewed.at_us);
         if lived_us < least_us {
             let problem = format!(
-                "was ended for its age at index {}, {} ms after its last renewal",
+                "expired at index {}, only {} ms after its last renewal",
                 entry.applied.index,
                 lived_us / 1000
             );
@@ -183,10 +183,14 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
             event: expiry.first_applied.event,
             property: "P21",
             sentence: format!(
-                "lease {id} expired at index {}, although {} had been sent {} ms earlier and nothing had disturbed the cluster",
+                "lease {id} expired at index {}, but {} was sent {} ms earlier to a stable cluster",
                 expiry.applied.index,
                 describe::call(renewal),
-                expiry.first_applied.at_us.saturating_sub(renewal.invoked.at_us) / 1000
+                expiry
+                    .first_applied
+                    .at_us
+                    .saturating_sub(renewal.invoked.at_us)
+                    / 1000
             ),
             calls: vec![renewal.number, lease.granted.number],
         });
@@ -201,8 +205,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
             .first_stable_for(lease.renewed.at_us, length_us);
         if lease.is_ttl_confirmed && due_us.is_some_and(|due_us| due_us < until.at_us) {
             let problem = format!(
-                "was still there at {}, although nobody had renewed it since {} and nothing had disturbed the cluster \
-                 for {} ms",
+                "still existed at {}, but its last renewal was at {} and the cluster had been stable for {} ms",
                 describe::time(until),
                 describe::time(lease.renewed),
                 length_us / 1000
@@ -217,7 +220,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
             event: detected_at.event,
             property: "P17",
             sentence: format!(
-                "the lease of {granted} {problem}; it was granted for {} s",
+                "the lease of {granted} {problem}; its TTL is {} s",
                 lease.ttl
             ),
             calls: vec![lease.granted.number],

@@ -37,7 +37,12 @@ fn wrong_applied_index(
     let least = evidence.bounds.window(call.number).floor.max(view);
     let most = evidence.applied_indices.max_during(call);
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
-    (!is_right).then(|| format!("reported the applied index {reported}, but n{} must report at least {least} and had applied {most}", call.member))
+    (!is_right).then(|| {
+        format!(
+            "reported the applied index {reported}, but n{} must report between {least} and {most}",
+            call.member
+        )
+    })
 }
 
 fn wrong_health(
@@ -77,7 +82,7 @@ fn wrong_learner(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> Option<St
     }
     (!is_learner).then(|| {
         format!(
-            "was refused as by a learner, but n{} was a voter",
+            "was refused with the learner error, but n{} was a voter",
             call.member
         )
     })

@@ -101,11 +101,11 @@ impl ElectionObserver {
             let expected = self
                 .leaders
                 .get(at)
-                .map_or_else(|| "no other leader".to_owned(), words::pair);
+                .map_or_else(|| "no further leader".to_owned(), words::pair);
             return Some((
                 "P19",
                 format!(
-                    "{call} was told of {} where {expected} came next",
+                    "{call} received {}, expected {expected}",
                     words::pair(received)
                 ),
             ));
@@ -113,7 +113,7 @@ impl ElectionObserver {
         let late = words::pair(received.get(self.permitted)?);
         Some((
             "P13",
-            format!("{call} was told of {late} after its user had lost the permission"),
+            format!("{call} received {late} after its user had lost the permission"),
         ))
     }
 }

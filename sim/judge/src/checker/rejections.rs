@@ -56,7 +56,7 @@ impl RejectionChecker {
             }
             if refusal == Refusal::OldRevision && !call.has_jwt {
                 let sentence = format!(
-                    "{} was refused with `{}`, which no change of anybody's makes right with a simple token",
+                    "{} was refused with `{}`, which is valid only for JWTs",
                     describe::call(call),
                     refusal.text()
                 );
@@ -171,7 +171,7 @@ fn is_user_deleted(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
 
 /// Explains why a token should have been accepted. Usually the member was lagging and did not wait for the login entry.
 fn describe_valid_token(pass: &ReplayPass<'_>, call: &ClientCall<'_>, login: u64) -> String {
-    let valid = format!("the token of login {login} was good all the time");
+    let valid = format!("the token of login {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
         return valid;
     };
@@ -201,14 +201,15 @@ fn report(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal, findin
     let (property, sentence) = match (call.op, refusal) {
         (Op::Login { user, password }, Refusal::AuthFailed) => {
             let sentence = format!(
-                "{text} was refused as wrong, although `{password}` was {user}'s password from before it was sent \
-                 until after it was answered"
+                "{text} was refused, but `{password}` was {user}'s password throughout the call"
             );
             ("P5", sentence)
         }
         (Op::Login { .. }, Refusal::NotEnabled) => (
             "P5",
-            format!("{text} was refused as if auth were off, but auth was on all the time"),
+            format!(
+                "{text} was refused as if auth were disabled, but it was enabled throughout the call"
+            ),
         ),
         (_, Refusal::InvalidToken) => {
             let token = match call.token {
@@ -217,7 +218,7 @@ fn report(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal, findin
             };
             (
                 "P7",
-                format!("{text} was refused with an invalid token, although {token}"),
+                format!("{text} was refused with `invalid auth token`, but {token}"),
             )
         }
         (_, refusal) => {
@@ -228,7 +229,9 @@ fn report(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal, findin
             let why = refusal.text();
             (
                 property,
-                format!("{text} was refused with `{why}`, which was wrong all the time"),
+                format!(
+                    "{text} was refused with `{why}`, but no state during the call justifies that"
+                ),
             )
         }
     };

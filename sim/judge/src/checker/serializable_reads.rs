@@ -37,13 +37,13 @@ pub(super) fn recheck(
         let calls = vec![number];
         if let Some(index) = found.get(&number) {
             let sentence = format!(
-                "{} has the answer of index {index}, which its member may give, but the member named index {hint}",
+                "{} matches the state at index {index}, which is allowed, but the member reported index {hint}",
                 describe::call(call)
             );
             findings.undecided(violation.event, sentence, calls);
         } else if range.high >= next {
             let sentence = format!(
-                "{} may have been answered from any index up to {}, but what the log says ends before {next}",
+                "{} may have read any index up to {}, but the replay stopped before index {next}",
                 describe::call(call),
                 range.high
             );

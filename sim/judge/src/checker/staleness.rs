@@ -65,8 +65,8 @@ pub(super) fn measure(
         let lasted_us = sent_us.saturating_sub(healed.at_us.max(revoked_us));
         if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.known_outcome()) {
             let sentence = format!(
-                "{} was allowed from a view before index {since}, which had taken that, although the cluster had been \
-                 whole for {} ms; within {} ms every member must have caught up",
+                "{} was allowed from a state before the revocation at index {since}, after {} ms without faults; \
+                 members must catch up within {} ms",
                 describe::call(call),
                 lasted_us / 1000,
                 AFTER_HEALING_MAX_US / 1000

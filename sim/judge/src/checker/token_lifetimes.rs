@@ -63,8 +63,8 @@ pub(super) fn expired_early(
         return None;
     }
     let sentence = format!(
-        "the token of login {login} was expired at index {} at {}, {} ms after index {last} had reported its last \
-         use; it lives at least {} ms from there (1¼ lifetimes)",
+        "the token of login {login} expired too early, at index {} at {}: {} ms after its last refresh at index \
+         {last}, expected at least {} ms (1¼ TTLs)",
         entry.applied.index,
         describe::time(entry.first_applied),
         unused_us / 1000,
@@ -138,8 +138,8 @@ impl TokenTimeline {
             return None;
         }
         let sentence = format!(
-            "{} used the token of login {login}, but until {} no report of a use of it came into the log; one is due \
-             within a quarter of its lifetime",
+            "{} used the token of login {login}, but no refresh was in the log by {}; one is due within a quarter \
+             of the TTL",
             describe::call(call),
             describe::time(EventPosition {
                 at_us: due_us,
@@ -177,8 +177,8 @@ impl TokenTimeline {
         let detected_at = entry.map(|entry| entry.first_applied);
         let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
         let sentence = format!(
-            "{} was allowed at index {index}, but the token of login {login} should have expired: nobody had presented \
-             it for {} ms, the cluster was calm for {} ms, and it lives at most {} ms without use (1½ lifetimes)",
+            "{} was allowed at index {index}, but the token of login {login} should have expired: it was unused \
+             for {} ms and the cluster was stable for {} ms; the idle limit is {} ms (1½ TTLs)",
             describe::call(call),
             sent_us.saturating_sub(last_us) / 1000,
             unused_us / 1000,

@@ -79,8 +79,8 @@ impl ViewReadChecker {
                 continue;
             }
             let sentence = format!(
-                "{} was answered from index {}, although n{} had answered from index {floor} before, or joined a cluster \
-                 that had reached it",
+                "{} was served from index {}, but n{} had already served index {floor} or joined a cluster that \
+                 had reached it",
                 describe::call(call),
                 served.index,
                 served.member

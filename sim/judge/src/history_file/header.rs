@@ -27,8 +27,8 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
     }
     let is_header = |line: &serde_json::Value| line.get("format").is_some();
     if serde_json::from_str(line).is_ok_and(|line| !is_header(&line)) {
-        let what = "this is no header, so the file is none of Gatehouse's histories; those of other systems are read as EDN \
-                    or as Jepsen's log (docs/histories.md)";
+        let what = "not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
+         (docs/histories.md)";
         return Err(LineError::at_start(what));
     }
     let VersionFields { format, version } = serde_json::from_str(line)?;
@@ -41,7 +41,7 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
         return Err(LineError::TooNew { version });
     }
     if version == 0 {
-        return Err(LineError::at_start("version 0 has never existed"));
+        return Err(LineError::at_start("format version 0 is invalid"));
     }
     let header: Header = serde_json::from_str(line)?;
     match find_invalid_field(&header).or_else(|| check_header(&header)) {
@@ -54,12 +54,15 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
 fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
     // The name is printed to terminals.
     if header.scenario.chars().any(char::is_control) {
-        let problem = "a control character stands in it".to_owned();
+        let problem = "must not contain control characters".to_owned();
         return Some(("scenario", problem));
     }
     let members = header.members;
     if !(1..=MEMBERS_MAX).contains(&members) {
-        return Some(("members", format!("1 to {MEMBERS_MAX}, not {members}")));
+        return Some((
+            "members",
+            format!("must be 1 to {MEMBERS_MAX}, not {members}"),
+        ));
     }
     let tokens = &header.tokens;
     for (field, value) in [
@@ -68,25 +71,26 @@ fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
         ("total_max", tokens.total_max),
     ] {
         if value == 0 {
-            return Some((field, "1 at least, or nobody could log in".to_owned()));
+            return Some((field, "must be at least 1".to_owned()));
         }
     }
     if let Some(signed) = &header.signed {
         if signed.ttl_s == 0 {
-            return Some(("ttl_s", "1 at least, or no token would be good".to_owned()));
+            return Some(("ttl_s", "must be at least 1".to_owned()));
         }
         let is_unknown = |member: &&u64| !(1..=members).contains(*member);
         if let Some(member) = signed.verify_only.iter().find(is_unknown) {
-            let what = format!("member {member}: there are {members}, from 1");
+            let what =
+                format!("unknown member {member}: the header declares members 1 to {members}");
             return Some(("verify_only", what));
         }
     }
     if let Some(Retention::TimeMs(0) | Retention::Revisions(0)) = header.retention {
-        let what = "1 at least, or nothing could be read".to_owned();
+        let what = "must be at least 1".to_owned();
         return Some(("retention", what));
     }
     if tokens.drift_ppm >= DRIFT_PPM_MAX {
-        let what = format!("below {DRIFT_PPM_MAX}, not {}", tokens.drift_ppm);
+        let what = format!("must be below {DRIFT_PPM_MAX}, not {}", tokens.drift_ppm);
         return Some(("drift_ppm", what));
     }
     None

@@ -126,7 +126,8 @@ pub fn load_history_from(
     let mut events = Vec::new();
     loop {
         let Some(text) = lines.next_line()? else {
-            let what = "the last line is missing, which says how many events there are: the file was cut off";
+            let what =
+                "the file is truncated: the last line, with the number of events, is missing";
             return Err(lines.error(LineError::at_start(what)));
         };
         let line: EventLine = match serde_json::from_str(text) {
@@ -220,12 +221,15 @@ impl<R: BufRead> LineReader<'_, R> {
     /// Checks that the trailer's count `declared` equals the number of events `actual`, and that no line follows the trailer.
     fn check_trailer(&mut self, declared: usize, actual: usize) -> Result<(), HistoryError> {
         if declared != actual {
-            let what = format!("the file says that it has {declared} events, but it has {actual}");
+            let what =
+                format!("the last line declares {declared} events, but the file has {actual}");
             return Err(self.error(LineError::at_start(what)));
         }
         match self.next_line()? {
             None => Ok(()),
-            Some(_) => Err(self.error(LineError::at_start("a line after the last one"))),
+            Some(_) => Err(self.error(LineError::at_start(
+                "unexpected line after the end of the history",
+            ))),
         }
     }
 
@@ -243,7 +247,7 @@ fn decode_line(bytes: &[u8]) -> Result<&str, LineError> {
     }
     let truncated = || LineError::AtColumn {
         column: bytes.len() + 1,
-        what: "the file ends within this line: it was cut off".to_owned(),
+        what: "the file is truncated in the middle of this line".to_owned(),
     };
     let line = std::str::from_utf8(bytes).map_err(|cause| match cause.error_len() {
         // The input ends inside a multi-byte character.

@@ -14,8 +14,8 @@ const INVOKE: &str =
 const RETURN: &str =
     r#"{"at_us":9,"event":"return","call":1,"outcome":{"outcome":"ok","revision":1}}"#;
 
-const NO_HEADER: &str = ":1:1: this is no header, so the file is none of Gatehouse's histories; those of other systems are \
-                         read as EDN or as Jepsen's log (docs/histories.md)";
+const NO_HEADER: &str = ":1:1: not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
+ (docs/histories.md)";
 
 /// Loads `bytes` from a file, and returns the error message without the file name.
 fn error(bytes: &[u8]) -> String {
@@ -24,7 +24,9 @@ fn error(bytes: &[u8]) -> String {
     std::fs::write(&path, bytes).unwrap();
     let text = load_history(&path).unwrap_err().to_string();
     let name = path.display().to_string();
-    text.strip_prefix(&name).expect("names the file").to_owned()
+    text.strip_prefix(&name)
+        .expect("the error starts with the file name")
+        .to_owned()
 }
 
 fn assert_error(lines: &[&str], expected: &str) {
@@ -251,19 +253,19 @@ fn invalid_message_events_are_rejected() {
     let rows = [
         (
             r#"[[1,4,"app",1,1,1,1,[]]]"#,
-            "a message of member 4: the header says that there are 3, from 1",
+            "a message names unknown member 4: the header declares members 1 to 3",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5]]]"#,
-            "each message has two figures",
+            "each message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,["x",5]]]"#,
-            "each message has two figures",
+            "each message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5,18446744073709551615]]]"#,
-            "at a time that no run reaches",
+            "a message time is out of range",
         ),
         (r#"[[1,2,"app"]]"#, "invalid length 3"),
     ];
@@ -296,7 +298,7 @@ fn file_that_is_not_a_history_is_rejected() {
     assert_error(&[INVOKE], NO_HEADER);
     assert_error(
         &[&HEADER.replace(r#""members":3"#, r#""members":0"#)],
-        ":1:88: members: 1 to 1000, not 0",
+        ":1:88: members: must be 1 to 1000, not 0",
     );
     assert_eq!(
         error(b"\x7fELF\x02\xff\x00\n"),
@@ -309,19 +311,19 @@ fn invalid_header_values_are_rejected() {
     let rows = [
         (
             r#""bug":null,"tokens":{"ttl_ms":0}"#,
-            "ttl_ms: 1 at least, or nobody could log in",
+            "ttl_ms: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"per_user_max":0}"#,
-            "per_user_max: 1 at least, or nobody could log in",
+            "per_user_max: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"total_max":0}"#,
-            "total_max: 1 at least, or nobody could log in",
+            "total_max: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"drift_ppm":1000000}"#,
-            "drift_ppm: below 1000000, not 1000000",
+            "drift_ppm: must be below 1000000, not 1000000",
         ),
     ];
     for (fields, expected) in rows {
@@ -367,32 +369,32 @@ fn unsupported_format_version_is_rejected() {
         ":1:1: the file has format version 2, this program reads up to 1",
     );
     let zero = HEADER.replace(r#""version":1"#, r#""version":0"#);
-    assert_error(&[&zero], ":1:1: version 0 has never existed");
+    assert_error(&[&zero], ":1:1: format version 0 is invalid");
 }
 
 #[test]
 fn truncated_file_or_wrong_trailer_is_rejected() {
     assert_error(
         &[HEADER, INVOKE, RETURN],
-        ":3:1: the last line is missing, which says how many events there are: the file was cut off",
+        ":3:1: the file is truncated: the last line, with the number of events, is missing",
     );
     assert_error(
         &[HEADER, INVOKE, r#"{"end":2}"#],
-        ":3:1: the file says that it has 2 events, but it has 1",
+        ":3:1: the last line declares 2 events, but the file has 1",
     );
     assert_error(
         &[HEADER, INVOKE, r#"{"end":1}"#, RETURN],
-        ":4:1: a line after the last one",
+        ":4:1: unexpected line after the end of the history",
     );
     let whole = format!("{HEADER}\n{INVOKE}\n{RETURN}\n");
     let cut = &whole.as_bytes()[..whole.len() - 5];
     assert_eq!(
         error(cut),
-        ":3:74: the file ends within this line: it was cut off"
+        ":3:74: the file is truncated in the middle of this line"
     );
     assert_eq!(
         error(&HEADER.as_bytes()[..20]),
-        ":1:21: the file ends within this line: it was cut off"
+        ":1:21: the file is truncated in the middle of this line"
     );
 }
 
@@ -421,11 +423,11 @@ fn events_with_missing_unknown_or_invalid_fields_are_rejected() {
         (r#""started","member":1"#, ":3:1: missing field `index`"),
         (
             r#""started","member":4,"index":0"#,
-            ":3:39: member 4: the header says that there are 3, from 1",
+            ":3:39: unknown member 4: the header declares members 1 to 3",
         ),
         (
             r#""started","member":0,"index":0"#,
-            ":3:39: member 0: the header says that there are 3, from 1",
+            ":3:39: unknown member 0: the header declares members 1 to 3",
         ),
         (
             r#""started","member":1,"index":18446744073709551616"#,
@@ -477,7 +479,7 @@ fn calls_out_of_order_are_rejected() {
     let next = invoke(2, "a", "");
     let with_token_1 = invoke(2, "b", r#","token":1"#);
     let with_token_2 = invoke(3, "c", r#","token":2"#);
-    let too_soon = "call 3 carries the token of call 2 before that has ended";
+    let too_soon = "call 3 carries the token of call 2 before that call has ended";
     let rows: [(&[&str], &str, &str); 9] = [
         (&[RETURN], "call", "call 1 ends before it was sent"),
         (&[INVOKE, INVOKE], "call", "call 1 is sent a second time"),
@@ -499,14 +501,14 @@ fn calls_out_of_order_are_rejected() {
         (
             &[INVOKE, &with_token_1],
             "token",
-            "call 2 carries the token of call 1, which is no login",
+            "call 2 carries the token of call 1, which is not a login",
         ),
         (&[&with_token_2], "token", too_soon),
         (&[&login(), &with_token_2], "token", too_soon),
         (
             &[&odd],
             "op",
-            "the transaction of call 1 holds more than data calls",
+            "the transaction of call 1 contains an operation other than put, get, delete or txn",
         ),
     ];
     for (lines, field, expected) in rows {
@@ -540,22 +542,22 @@ fn member_records_that_match_no_call_are_rejected() {
         (
             &[INVOKE, &login(), &proposed, &other],
             "request_id",
-            "request id 9 stands for call 1 and for call 2",
+            "request id 9 is used by both call 1 and call 2",
         ),
         (
             &[INVOKE, &elsewhere],
             "member",
-            "n3 says that it took call 1, which was sent to n2",
+            "n3 reports handling call 1, which was sent to n2",
         ),
         (
             &[INVOKE, &not_there],
             "member",
-            "n1 says that it took call 1, which was sent to n2",
+            "n1 reports handling call 1, which was sent to n2",
         ),
         (
             &[INVOKE, &note],
             "tokens",
-            "index 2 speaks of the token of index 1, where no login was applied",
+            "entry 2 refers to the token of index 1, but no login was applied at that index",
         ),
     ];
     for (lines, field, expected) in rows {

@@ -41,8 +41,7 @@ pub(super) fn build_history<M: Model>(
             history.at(lines.line_of(event.at));
         }
         if event.index.is_some() && event.index <= last_index {
-            let what =
-                "its `:index` is not above the last one's, so the events are not in their order";
+            let what = "`:index` does not increase: the events are out of order";
             return Err(ParseError::new(event.at, what));
         }
         last_index = event.index.or(last_index);
@@ -51,19 +50,20 @@ pub(super) fn build_history<M: Model>(
         if event.stage == EventType::Invoke {
             let call = history.invoke(format!("process {process}"), decoder.decode_call(event)?);
             if in_progress.insert(process, (event, call)).is_some() {
-                let what =
-                    format!("process {process_name} begins a call before its last one has ended");
+                let what = format!(
+                    "process {process_name} invokes a call while its previous call is still in progress"
+                );
                 return Err(ParseError::new(event.at, what));
             }
             continue;
         }
         let Some((call, pending)) = in_progress.remove(process) else {
-            let what = format!("process {process_name} ends a call that it has not begun");
+            let what = format!("process {process_name} completes a call that it never invoked");
             return Err(ParseError::new(event.at, what));
         };
         if call.f != event.f {
             let what = format!(
-                "process {process_name} ends `:{}`, but it has begun `:{}`",
+                "process {process_name} completes `:{}`, but it invoked `:{}`",
                 event.f.escape_debug(),
                 call.f.escape_debug()
             );

@@ -117,7 +117,7 @@ impl<'t> EdnReader<'t> {
     /// Returns an error if the form is missing, malformed or nested too deeply.
     pub(super) fn form(&mut self) -> Result<EdnForm<'t>, ParseError> {
         if self.depth == DEPTH_MAX {
-            let what = format!("more than {DEPTH_MAX} values within each other");
+            let what = format!("values are nested more than {DEPTH_MAX} levels deep");
             return Err(ParseError::new(self.at, what));
         }
         self.depth += 1;
@@ -128,7 +128,7 @@ impl<'t> EdnReader<'t> {
 
     fn any_form(&mut self) -> Result<EdnForm<'t>, ParseError> {
         let Some((at, byte)) = self.peek()? else {
-            return Err(ParseError::new(self.at, "a value is missing here"));
+            return Err(ParseError::new(self.at, "expected a value"));
         };
         let kind = match byte {
             b'"' => self.quoted(at)?,
@@ -136,7 +136,7 @@ impl<'t> EdnReader<'t> {
             b'(' => EdnValue::List(self.forms_until(b')', 1)?),
             b'{' => self.map(at)?,
             b']' | b')' | b'}' => {
-                let what = format!("`{}` closes nothing", char::from(byte));
+                let what = format!("unmatched `{}`", char::from(byte));
                 return Err(ParseError::new(at, what));
             }
             b'#' if self.text[at..].starts_with("#{") => EdnValue::Set(self.forms_until(b'}', 2)?),
@@ -216,7 +216,7 @@ impl<'t> EdnReader<'t> {
                             let digits: String = digits.collect();
                             let number = u32::from_str_radix(&digits, 16).ok();
                             let ch = number.and_then(char::from_u32);
-                            ch.ok_or_else(|| ParseError::new(offset, "no letter has this number"))?
+                            ch.ok_or_else(|| ParseError::new(offset, "invalid Unicode escape"))?
                         }
                         Some(same) => same,
                         None => break,

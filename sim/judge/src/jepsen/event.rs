@@ -41,7 +41,10 @@ pub(super) fn name<'t>(form: EdnForm<'t>, of: &str) -> Result<Cow<'t, str>, Pars
     match form.kind {
         EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
         EdnValue::Text(text) => Ok(text),
-        _ => Err(ParseError::new(form.at, format!("`{of}` is no name"))),
+        _ => Err(ParseError::new(
+            form.at,
+            format!("`{of}` must be a keyword, symbol, number or string"),
+        )),
     }
 }
 
@@ -57,7 +60,8 @@ impl EventType {
             "info" => Ok(EventType::Info),
             other => {
                 let other = other.escape_debug();
-                let what = format!("`:{other}` is none of :invoke, :ok, :fail and :info");
+                let what =
+                    format!("unknown type `:{other}`; expected :invoke, :ok, :fail or :info");
                 Err(ParseError::new(at, what))
             }
         }
@@ -78,20 +82,20 @@ impl<'t> JepsenEvent<'t> {
     pub(super) fn of(form: EdnForm<'t>) -> Result<Option<JepsenEvent<'t>>, ParseError> {
         let at = form.at;
         let EdnValue::Map(pairs) = form.kind else {
-            let what = format!("an event is a map, not `{}`", abbreviate(&form.canonical()));
+            let what = format!(
+                "an event must be a map, not `{}`",
+                abbreviate(&form.canonical())
+            );
             return Err(ParseError::new(at, what));
         };
         const NAMES: [&str; 6] = ["process", "type", "f", "key", "value", "index"];
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
             let key_at = key.at;
-            let key = name(key, "this key of an event")?;
+            let key = name(key, "event key")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_some_and(|field| fields[field].replace(value).is_some()) {
-                return Err(ParseError::new(
-                    key_at,
-                    format!("`:{key}` stands there twice"),
-                ));
+                return Err(ParseError::new(key_at, format!("duplicate key `:{key}`")));
             }
         }
         let [process, stage, f, key, value, index] = fields;

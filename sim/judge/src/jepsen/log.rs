@@ -22,7 +22,7 @@ pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
             let rest = rest.strip_prefix(['-', ':']).unwrap_or(rest);
             events.extend(event(&text[..end], end - rest.len(), at + before.len())?);
         } else if !(end <= at || LEVELS.iter().any(|level| text[at..end].contains(level))) {
-            let what = format!("`{}` is no line of a log", abbreviate(&text[at..end]));
+            let what = format!("`{}` is not a log line", abbreviate(&text[at..end]));
             return Err(ParseError::new(at, what));
         }
         at += line.len();
@@ -51,7 +51,7 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         process,
         stage,
         f_at: f.at,
-        f: name(f, "what is asked for")?,
+        f: name(f, "the function")?,
         key: None,
         value,
         version: None,

@@ -67,7 +67,7 @@ impl Object {
             None => String::new(),
         };
         let what = format!(
-            "the model {} does not know `:{f}`, only :{}{hint}",
+            "the model {} does not support `:{f}`, only :{}{hint}",
             self.name(),
             functions.join(", :")
         );

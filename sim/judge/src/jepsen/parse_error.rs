@@ -18,7 +18,7 @@ impl ParseError {
 
     /// Returns the error for a bracket or string that opens at `at` and is never closed.
     pub(super) fn unclosed(at: usize) -> ParseError {
-        ParseError::new(at, "what begins here is never closed: the file was cut off")
+        ParseError::new(at, "unclosed bracket or string: the file is truncated")
     }
 
     /// Converts the error to a [`HistoryError`] with the file name, line and column.

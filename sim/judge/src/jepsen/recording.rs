@@ -112,7 +112,7 @@ fn parse(text: &str, object: Option<Object>) -> Result<Recording, ParseError> {
         return Err(ParseError::new(0, "the file is empty"));
     }
     let format = Format::of(text).ok_or_else(|| {
-        let what = "this is no history: neither Gatehouse's own, nor EDN, nor a log of Jepsen's";
+        let what = "unrecognised format: expected a Gatehouse history, EDN or a Jepsen log";
         ParseError::new(0, what)
     })?;
     let mut events = format.events(text)?;

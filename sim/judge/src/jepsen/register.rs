@@ -19,7 +19,7 @@ impl EventDecoder<Register> for RegisterDecoder {
             "cas" => {
                 let Some((from, to)) = pair(event.value.as_ref()) else {
                     let at = event.value.as_ref().map_or(event.at, |value| value.at);
-                    let what = "`:cas` needs what it expects and what it writes, such as [1 2]";
+                    let what = "`:cas` needs an expected and a new value, such as [1 2]";
                     return Err(ParseError::new(at, what));
                 };
                 RegisterAct::Cas { from, to }
@@ -53,7 +53,7 @@ impl EventDecoder<Register> for RegisterDecoder {
                 if !completed.is_nil() && invoked.canonical() != completed.canonical() =>
             {
                 let what = format!(
-                    "the call has begun with `{}` and ends with `{}`; what was written is what it begins with",
+                    "the call was invoked with `{}` but completed with `{}`; the values must be equal",
                     abbreviate(&invoked.canonical()),
                     abbreviate(&completed.canonical())
                 );

@@ -43,7 +43,7 @@ pub(super) fn explain<M: Model>(
         part => format!(" to {}", part.escape_debug()),
     };
     let sentence = format!(
-        "no order of the calls{of_part} explains what clients were told: {}",
+        "no order of the calls{of_part} explains the responses: {}",
         describe_blocked_call(&describe_call(model, history, call), &states_seen)
     );
     let calls = counterexample
@@ -78,7 +78,7 @@ fn list_counterexample<M: Model>(
 ) -> Vec<String> {
     let count = counterexample.ids.len();
     let mut lines = vec![match (count, counterexample.is_minimal) {
-        (1, _) => "1 call has no place:".to_owned(),
+        (1, _) => "1 call has an impossible response:".to_owned(),
         (_, true) => format!(
             "no order explains the answers of these {count} calls; without any one of them, there is one:"
         ),

@@ -18,7 +18,7 @@ pub struct History<M: Model> {
 /// Handle of a call that awaits its response. If no response is recorded, the outcome is unknown: the call may have
 /// taken effect at any time after it was sent, or never.
 #[derive(Debug)]
-#[must_use = "a call without an answer counts as one whose outcome nobody knows"]
+#[must_use = "a call without a recorded response has an unknown outcome"]
 pub struct Pending(usize);
 
 /// A call and its outcome, as stored in a history.

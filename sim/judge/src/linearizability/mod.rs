@@ -64,7 +64,7 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
             explain(model, history, part, blocked, budget)
         }
         CheckOutcome::NoResponses => {
-            let sentence = "no call was answered in a way that says anything";
+            let sentence = "no call has a known outcome";
             undecided("history", sentence.to_owned())
         }
         CheckOutcome::OverBudget(part) => {
@@ -73,7 +73,7 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
                 part => format!(" to {}", part.escape_debug()),
             };
             let sentence = format!(
-                "the search was given up: {} calls{of_part} have too many orders to try them all",
+                "the search ran out of budget: {} calls{of_part} have too many possible orders",
                 part.calls.len()
             );
             undecided("search", sentence)

@@ -300,7 +300,7 @@ mod tests {
         assert_eq!(
             model.decide(ALICE, &keys_of(1)),
             denied,
-            "she cannot read b"
+            "alice cannot read b"
         );
         assert_eq!(model.decide(ALICE, &Op::Leases {}), denied);
         assert_eq!(model.decide(ALICE, &revoke), Ok(()));
@@ -317,7 +317,7 @@ mod tests {
         assert_eq!(
             model.decide(BOB, &put_with("a", 9)),
             denied,
-            "before anything else"
+            "the permission is checked before the lease"
         );
         assert_eq!(
             model.decide(ALICE, &put_with("a", 9)),

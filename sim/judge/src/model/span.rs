@@ -133,7 +133,7 @@ mod tests {
         );
         assert!(
             !is_covered(grants.iter(), true, &span),
-            "reading is not writing"
+            "a read grant must not permit writing"
         );
     }
 

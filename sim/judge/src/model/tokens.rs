@@ -238,7 +238,10 @@ mod tests {
             assert!(model.can_issue_token(user));
             log_in(&mut model, index, user);
         }
-        assert!(model.can_issue_token("alice"), "by ending one of her own");
+        assert!(
+            model.can_issue_token("alice"),
+            "alice evicts one of her own tokens"
+        );
         assert!(!model.can_issue_token("bob"));
         model.expire(6, &note(3, 0));
         assert!(model.can_issue_token("bob"));
@@ -253,7 +256,7 @@ mod tests {
         assert_eq!(model.expire(6, &note(9, 0)), [0u64; 0], "no such token");
         assert_eq!(alive(&model), [3]);
         assert_eq!(model.expire(7, &note(3, 1)), [3]);
-        assert_eq!(model.expire(8, &note(3, 1)), [0u64; 0], "it has ended");
+        assert_eq!(model.expire(8, &note(3, 1)), [0u64; 0], "already expired");
         assert_eq!(alive(&model), [0u64; 0]);
         assert_eq!(model.token(3).unwrap().invalidation.unwrap().index, 7);
     }

@@ -192,8 +192,9 @@ impl RollingHash {
 /// Multiplies two numbers below `PRIME`, modulo `PRIME`.
 fn mul_mod(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
-    let low = u64::try_from(product & u128::from(PRIME)).expect("61 bits");
-    let high = u64::try_from(product >> 61).expect("61 bits, because both factors have no more");
+    let low = u64::try_from(product & u128::from(PRIME)).expect("the value is masked to 61 bits");
+    let high = u64::try_from(product >> 61)
+        .expect("the product of two 61-bit numbers has at most 122 bits");
     let sum = low + high;
     if sum >= PRIME { sum - PRIME } else { sum }
 }

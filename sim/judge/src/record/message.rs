@@ -83,14 +83,14 @@ impl TryFrom<Row> for Messages {
     type Error = &'static str;
 
     fn try_from(row: Row) -> Result<Messages, &'static str> {
-        const TOO_LATE: &str = "a message at a time that no run reaches";
+        const TOO_LATE: &str = "a message time is out of range";
         let Row(from, to, kind, term, index, entries, commit, values) = row;
         let mut sent = Vec::with_capacity(values.len() / 2);
         let mut at: u64 = 0;
         let mut values = values.into_iter();
         while let Some(after) = values.next() {
             let (DeliveryValue::Time(after), Some(end)) = (after, values.next()) else {
-                return Err("each message has two figures, and the first is a time");
+                return Err("each message needs two values, and the first must be a time");
             };
             at = at.checked_add(after).ok_or(TOO_LATE)?;
             let end = match end {

@@ -87,7 +87,9 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                 ensure_supported(*number, client, op, history.header.retention.is_some())?;
                 if token.is_none() && certified.contains(client) {
                     return Err(UnsupportedCall {
-                        sentence: format!("call {number} comes from whom a certificate names"),
+                        sentence: format!(
+                            "call {number} is authenticated by a client certificate, which the search does not support"
+                        ),
                         call: *number,
                     });
                 }
@@ -115,7 +117,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
             What::Signed(signed) => {
                 return Err(UnsupportedCall {
                     sentence: format!(
-                        "call {} gave a signed token, and whether one is good hangs on revisions and clocks that no client sees",
+                        "call {} yielded a JWT, whose validity depends on revisions and clocks that clients cannot see",
                         signed.call
                     ),
                     call: signed.call,
@@ -146,15 +148,15 @@ fn ensure_supported(
     auto_compacts: bool,
 ) -> Result<(), UnsupportedCall> {
     let reason = if op.is_about_leases() {
-        "is about leases, and what clients saw does not tell when those end"
+        "is about leases, whose expiry clients cannot see"
     } else if let Op::Watch { .. } = op {
-        "is answered from many states, one after the other"
+        "is a watch, whose response spans many states"
     } else if op.is_maintenance() && op.is_local() {
-        "reports the state of one member, which the search does not follow"
+        "reports the state of one member, which the search does not track"
     } else if op.has_options() {
-        "has options that the search does not know"
+        "has options that the search does not support"
     } else if auto_compacts && depends_on_compaction(op) {
-        "asks for the past, and what clients saw does not tell when the cluster forgets it"
+        "depends on automatic compaction, which clients cannot see"
     } else {
         return Ok(());
     };

@@ -39,7 +39,7 @@ const PREFIX_BUDGET: Budget = Budget {
 };
 
 /// Fallback explanation for when no single call can be identified as wrong.
-const GENERIC_EXPLANATION: &str = "their times and answers contradict each other";
+const GENERIC_EXPLANATION: &str = "the calls' times and responses contradict each other";
 
 /// Builds the explanation for a proof that no valid order exists.
 pub(super) fn explain<'h>(
@@ -63,7 +63,7 @@ pub(super) fn explain<'h>(
     lines.extend(reason);
     Explanation {
         property,
-        sentence: format!("no order of the calls explains what clients were told: {sentence}"),
+        sentence: format!("no order of the calls explains the responses: {sentence}"),
         calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
         is_minimal: minimised.is_minimal,
         lines,
@@ -74,7 +74,7 @@ pub(super) fn explain<'h>(
 fn list_counterexample(calls: &[ObservedCall<'_>], minimised: &MinimisedSet) -> Vec<String> {
     let count = minimised.set.len();
     let mut lines = vec![match (count, minimised.is_minimal) {
-        (1, _) => "1 call has no place:".to_owned(),
+        (1, _) => "1 call has an impossible response:".to_owned(),
         (_, true) => format!(
             "no order explains the answers of these {count} calls; without any one of them, there is one:"
         ),
@@ -103,12 +103,12 @@ type Diagnosis = (&'static str, String, Vec<String>);
 fn diagnose_contradiction(calls: &[ObservedCall<'_>], contradiction: &Contradiction) -> Diagnosis {
     let what = match contradiction {
         Contradiction::SameRevision { first, second } => format!(
-            "{} and {} cannot both have made the same key-value revision",
+            "{} and {} cannot both have created the same key-value revision",
             describe_call(&calls[*first]),
             describe_call(&calls[*second])
         ),
         Contradiction::Backwards { first, second } => format!(
-            "{} stands after {} by the revision that it was told, but had ended before that was sent",
+            "by its revision, {} comes after {}, but it returned before that call was sent",
             describe_call(&calls[*second]),
             describe_call(&calls[*first])
         ),
@@ -117,7 +117,7 @@ fn diagnose_contradiction(calls: &[ObservedCall<'_>], contradiction: &Contradict
             key,
             revision,
         } => format!(
-            "{} was told of {} with revision {revision}, which no call can have written",
+            "{} returned {} at revision {revision}, which no call can have written",
             describe_call(&calls[*reader]),
             key.escape_debug()
         ),
@@ -139,10 +139,10 @@ fn diagnose_failed_search(
     let (next, state) = (&calls[prefix.next], prefix.state);
     let (property, what) = classify_violation(calls, &shown, next, &state);
     let last = prefix.last.map_or(String::new(), |last| {
-        format!(", as far as call {}", calls[last].number)
+        format!(", up to call {}", calls[last].number)
     });
     lines.push(format!(
-        "the state after the longest order of all calls{last}:"
+        "state after the longest valid order of all calls{last}:"
     ));
     lines.extend(
         describe_relevant_state(next, &state)
@@ -191,7 +191,7 @@ fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option
 
 fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
     if deepest.is_empty() {
-        return "none of them can come first".to_owned();
+        return "none of these calls can come first".to_owned();
     }
     let names: Vec<String> = deepest
         .iter()
@@ -204,7 +204,7 @@ fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet
             format!("{}{lost}", calls[*id].number)
         })
         .collect();
-    format!("the longest order of them is: call {}", names.join(", "))
+    format!("longest valid order of these calls: {}", names.join(", "))
 }
 
 /// Returns the property that `next` violates in `state`, and a description of the violation.
@@ -248,10 +248,10 @@ fn classify_violation(
     let what = match (next.result, expected) {
         (CallResult::Done(_), Ok(())) => {
             format!(
-                "{name} was answered with {response}, which is wrong at every place that the other calls leave for it"
+                "{name} returned {response}, which is wrong at every position that the other calls allow"
             )
         }
-        _ => format!("{name} was answered with {response}, but should have been {expected_text}"),
+        _ => format!("{name} returned {response}, but should have been {expected_text}"),
     };
     (property, what)
 }
@@ -346,7 +346,7 @@ fn describe_call_with_result(observed: &ObservedCall<'_>) -> String {
         format!("ended at {}", words::seconds(observed.ended_us))
     };
     format!(
-        "{}{token}: {end}, told {}",
+        "{}{token}: {end}, returned {}",
         describe_call(observed),
         describe_result(observed)
     )

@@ -101,7 +101,7 @@ pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     SearchOutcome::Misfit {
         call: calls[read].number,
         sentence: format!(
-            "an order of the calls explains every other answer, but {} shows no state that it passes through in time",
+            "{} shows no state that its member can have had, given the order found for the other calls",
             explain::describe_call(&calls[read])
         ),
     }

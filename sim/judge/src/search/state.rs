@@ -46,7 +46,7 @@ pub(super) struct SearchState {
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "it lives for a moment, and a box would cost an allocation for each of millions of steps"
+    reason = "the value is short-lived, and boxing would add an allocation to each of millions of steps"
 )]
 pub(super) enum StepResult {
     /// The call cannot have produced its response in this state.

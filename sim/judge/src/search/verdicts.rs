@@ -49,8 +49,7 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
         SearchOutcome::Open { ordered, required } => {
             let sentence = format!(
-                "the search was given up: at most {ordered} of {required} calls were put in order, and not every \
-                 order was tried"
+                "the search ran out of budget after ordering at most {ordered} of {required} calls"
             );
             undecided("search", sentence, Vec::new())
         }
@@ -74,7 +73,7 @@ fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     });
     let first = calls.min()?;
     let sentence = format!(
-        "call {first} was refused with `{}`, which no change of anybody's makes right with a simple token [P18]",
+        "call {first} was refused with `{}`, which is never correct for a simple token [P18]",
         Refusal::OldRevision.text()
     );
     Some(Verdict::violation("P18", sentence, vec![first]))
@@ -112,28 +111,27 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
     match outcome {
         SearchOutcome::Impossible(counterexample) => {
             let minimal_note = if counterexample.is_minimal {
-                " (without any one of them, there is one)"
+                " (a minimal set)"
             } else {
                 ""
             };
             verdict.explanation.push(format!(
-                "the clients' answers alone also show a mistake: no order of the calls explains the answers of {}\
-                 {minimal_note}",
+                "visible to clients: no order explains the answers of {}{minimal_note}",
                 format_call_numbers(&counterexample.calls)
             ));
             verdict.explanation.extend(counterexample.lines);
         }
-        SearchOutcome::Misfit { sentence, .. } => verdict.explanation.push(format!(
-            "the clients' answers alone raise a doubt as well: {sentence}"
-        )),
+        SearchOutcome::Misfit { sentence, .. } => verdict
+            .explanation
+            .push(format!("unexplained serializable read: {sentence}")),
         SearchOutcome::Ordered => {
             if verdict.property.as_deref() == Some("LIN") {
                 verdict.sentence.push_str(
-                    "; the order that members recorded is wrong, although another explains what clients were told",
+                    "; the order that the members recorded is wrong, but another order explains the responses",
                 );
             }
             verdict.explanation.push(
-                "only the members' logs show this: some order of the calls explains all answers that clients got, given that serializable reads may be outdated"
+                "only the members' logs show this: the responses have a valid order, since serializable reads may be stale"
                     .to_owned(),
             );
         }
@@ -163,7 +161,7 @@ fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
     match find_order(history, CROSS_CHECK_BUDGET) {
         SearchOutcome::Impossible(counterexample) => {
             let sentence = format!(
-                "the members' records have nothing against them, but by what clients saw alone {}",
+                "the members' records pass all checks, but {}",
                 counterexample.sentence
             );
             Verdict {

@@ -30,7 +30,7 @@ impl FakeCluster {
             model: ReferenceModel::new(),
             log: VecDeque::new(),
             index: 0,
-            applied: vec![0; usize::try_from(MEMBERS).expect("a few")],
+            applied: vec![0; usize::try_from(MEMBERS).expect("the member count fits in usize")],
             // As in the server, request ids start at a random number chosen at boot.
             request_ids: (0..MEMBERS).map(|_| rng.next_u64() >> 1).collect(),
             digest: 0,
@@ -144,7 +144,8 @@ impl FakeCluster {
         let applied = &mut self.applied[member_index(member)];
         while *applied < index {
             *applied += 1;
-            let at = usize::try_from(*applied - first).expect("an index into a log in memory");
+            let at = usize::try_from(*applied - first)
+                .expect("an offset into the in-memory log fits in usize");
             recorder.push(What::Applied(Box::new(Applied {
                 member,
                 ..self.log[at].clone()
@@ -175,7 +176,7 @@ impl FakeCluster {
 
 /// Converts a member's number to an index into per-member vectors.
 fn member_index(member: u64) -> usize {
-    usize::try_from(member - 1).expect("members are few")
+    usize::try_from(member - 1).expect("a member number fits in usize")
 }
 
 /// Returns the operation's tag in the history file format.

@@ -38,7 +38,7 @@ pub fn generate(calls: u64, seed: u64) -> History {
     }
     while recorder.calls < calls {
         let choice = rng.between(0, CLIENTS - 1);
-        let client = usize::try_from(choice).expect("fewer clients than an index can count");
+        let client = usize::try_from(choice).expect("a client index fits in usize");
         recorder.advance_time(&mut rng);
         clients[client].advance(&mut cluster, &mut recorder, &mut rng);
         cluster.advance_members(&mut recorder, &mut rng);
@@ -98,7 +98,7 @@ mod tests {
             };
             let at = history.events.iter().rposition(is_target).unwrap();
             let What::Applied(chosen) = history.events[at].what.clone() else {
-                unreachable!("as chosen");
+                unreachable!("the position is that of an applied event");
             };
             for event in &mut history.events {
                 if let What::Applied(applied) = &mut event.what
@@ -126,7 +126,7 @@ mod tests {
         };
         let at = history.events.iter().rposition(is_read).unwrap();
         let What::Return { call, outcome } = &mut history.events[at].what else {
-            unreachable!("as chosen");
+            unreachable!("the position is that of a return event");
         };
         *outcome = Outcome::Refused {
             code: "PermissionDenied".into(),

@@ -42,17 +42,15 @@ impl Anomaly {
                 "a change of a user or a role was overwritten by a concurrent one"
             }
             Anomaly::TornCheck => {
-                "a check combined a user's roles and their permissions from different moments"
+                "a check combined a user's roles and their permissions from different states"
             }
-            Anomaly::StaleAuthSetting => {
-                "a member had not heard that authentication is on, or what guests may do"
-            }
-            Anomaly::OldPassword => "a member had not heard that the password was changed",
+            Anomaly::StaleAuthSetting => "a member used an outdated auth setting or guest role",
+            Anomaly::OldPassword => "a member used an outdated password",
             Anomaly::StaleValue => "a member returned a value that had been replaced",
             Anomaly::StaleRefusal => {
-                "a change was refused by a member that had not heard of an earlier one"
+                "a member refused a change because it had not applied an earlier one"
             }
-            Anomaly::WatchAfterRevocation => "a watch went on after its permission was revoked",
+            Anomaly::WatchAfterRevocation => "a watch continued after its permission was revoked",
             Anomaly::StaleWritePermission => "a write was decided by outdated permissions",
             Anomaly::StaleReadPermission => "a read was decided by outdated permissions",
         }

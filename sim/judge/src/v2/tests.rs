@@ -227,7 +227,7 @@ fn stale_member_anomalies_are_named_in_the_verdict() {
         password: "p2".into(),
         roles: vec![],
     };
-    let old_password = "a member had not heard that the password was changed";
+    let old_password = "a member used an outdated password";
     for (before, call, name) in [
         (
             vec![root(1, revoke())],
@@ -246,7 +246,7 @@ fn stale_member_anomalies_are_named_in_the_verdict() {
         (
             vec![root(1, revoke())],
             ("bob:p1", watch, "one"),
-            "a watch went on after its permission was revoked",
+            "a watch continued after its permission was revoked",
         ),
         (
             vec![root(1, password())],
@@ -266,7 +266,7 @@ fn stale_member_anomalies_are_named_in_the_verdict() {
         (
             vec![root(1, pattern("/t", true))],
             ("root:p1", pattern("/t", false), "refused"),
-            "a change was refused by a member that had not heard of an earlier one",
+            "a member refused a change because it had not applied an earlier one",
         ),
     ] {
         let mut calls = before;
@@ -290,7 +290,7 @@ fn stale_auth_setting_lost_change_and_torn_check_are_named() {
         root(2, no_guests),
         (3, ("", put("two"), "")),
     ];
-    let unknown = "a member had not heard that authentication is on, or what guests may do";
+    let unknown = "a member used an outdated auth setting or guest role";
     assert_anomaly(switched, 0, unknown);
     let lost = vec![
         root(1, pattern("/t", true)),
@@ -304,7 +304,7 @@ fn stale_auth_setting_lost_change_and_torn_check_are_named() {
         root(1, revoke()),
         root(1, pattern("/u", true)),
     ];
-    let name = "a check combined a user's roles and their permissions from different moments";
+    let name = "a check combined a user's roles and their permissions from different states";
     assert_anomaly(torn, 2, name);
 }
 

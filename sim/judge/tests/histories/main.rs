@@ -29,7 +29,7 @@ const EXAMPLES: [(&str, Format, Object, &str); 13] = [
         "mixed-up-registers.edn",
         Format::Edn,
         Object::Register,
-        "calls to 2 explains what clients were told: process 1: read \"a\"",
+        "calls to 2 explains the responses: process 1: read \"a\"",
     ),
     ("one-winner.log", Format::Log, Object::CasRegister, ""),
     (
@@ -91,7 +91,11 @@ fn each_example_gets_its_expected_verdict() {
         );
     }
     let files = std::fs::read_dir(folder()).unwrap().count();
-    assert_eq!(files, EXAMPLES.len(), "a file that nobody judges");
+    assert_eq!(
+        files,
+        EXAMPLES.len(),
+        "examples/ has a file that EXAMPLES does not list"
+    );
 }
 
 /// A change that an editor or a shell may make when it saves a text.
@@ -101,9 +105,7 @@ type TextTransform = fn(&str) -> String;
 fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
     let transforms: [(&str, TextTransform); 7] = [
         ("CRLF", |text| text.replace('\n', "\r\n")),
-        ("a mark before the first letter", |text| {
-            format!("\u{feff}{text}")
-        }),
+        ("a byte order mark", |text| format!("\u{feff}{text}")),
         ("no newline at the end", |text| text.trim_end().to_owned()),
         ("spaces at the ends of lines", |text| {
             text.replace('\n', "  \t\n")
@@ -133,8 +135,7 @@ fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
 fn histories_of_other_checkers_get_their_known_verdicts() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
         // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
-        let notice =
-            "left out: GATEHOUSE_HISTORIES names no folder with histories of other checkers\n";
+        let notice = "skipped: GATEHOUSE_HISTORIES is not set to a folder with histories of other checkers\n";
         std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return;
     };
@@ -158,6 +159,6 @@ fn histories_of_other_checkers_get_their_known_verdicts() {
             wrong.push(format!("{name}: {}", verdict.sentence));
         }
     }
-    assert!(checked > 0, "verdicts.tsv names no history");
+    assert!(checked > 0, "verdicts.tsv lists no history");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

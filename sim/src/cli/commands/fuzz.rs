@@ -25,7 +25,7 @@ impl FuzzArgs {
             (None, Some(_)) => 1..=SEEDS_MAX,
             (None, None) => {
                 let problem =
-                    "say which seeds (--seeds A..B or --seed N), or for how long (--minutes M)";
+                    "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)";
                 return Err(CommandError::Usage(problem.to_owned()));
             }
         };
@@ -50,7 +50,7 @@ impl FuzzArgs {
     ) -> Result<(Option<ResultsFile>, Vec<StoredRunResult>), CommandError> {
         if !args.bugs.is_empty() || args.backwards {
             if self.resume {
-                let problem = "--resume goes on with what the server does, not with a planted bug";
+                let problem = "--resume cannot be used with --bug";
                 return Err(CommandError::Usage(problem.to_owned()));
             }
             return Ok((None, Vec::new()));
@@ -60,7 +60,7 @@ impl FuzzArgs {
             let (file, backup) = ResultsFile::create(&path)?;
             if let Some(backup) = backup {
                 let note = format!(
-                    "the results of an earlier session are now {}",
+                    "saved the results of an earlier session as {}",
                     backup.display()
                 );
                 report.warn(&note, ExitStatus::Expected);
@@ -72,7 +72,7 @@ impl FuzzArgs {
         runs.truncate(seeds.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
             let problem = format!(
-                "{} has the results of commit {}, and this is {}: begin anew without --resume",
+                "{} has the results of commit {}, and this is {}: start again without --resume",
                 path.display(),
                 other.commit().unwrap_or("unknown"),
                 COMMIT.unwrap_or("unknown")
@@ -82,7 +82,7 @@ impl FuzzArgs {
         let mut indexed = runs.iter().enumerate();
         if let Some((_, other)) = indexed.find(|(index, run)| run.seed != seeds.at(*index)) {
             let problem = format!(
-                "{} has the results of other seeds, such as {}: ask for the same seeds, or begin anew without --resume",
+                "{} has the results of other seeds, such as {}: use the same seeds, or start again without --resume",
                 path.display(),
                 other.seed
             );
@@ -104,7 +104,9 @@ pub(crate) fn execute(
     let seeds = session.seed_sequence()?;
     if seeds.count == 0 {
         // An empty shard is not an error, so a script can start all shards without counting the seeds first.
-        print_stderr("there are fewer seeds than shares, and none for this one: nothing to run");
+        print_stderr(
+            "nothing to run: this shard is empty, because there are fewer seeds than shards",
+        );
         return Ok(ExitStatus::Expected);
     }
     let bugs = args.bug_runs();
@@ -160,7 +162,7 @@ pub(crate) fn execute(
     let exit = report.finish()?;
     if let Some(last) = last.filter(|_| interrupt.is_set() && has_results) {
         print_stderr(&format!(
-            "ended after seed {last}; the same command with --resume goes on"
+            "stopped after seed {last}; run the same command with --resume to continue"
         ));
     }
     Ok(exit)
@@ -215,7 +217,7 @@ mod tests {
         let args = Args::try_parse_from(line).unwrap();
         let checked = CheckedArgs::new(&args.options()).unwrap();
         let Some(Command::Fuzz(session)) = args.command else {
-            panic!("a session was typed");
+            panic!("expected the fuzz command");
         };
         let mut out = Vec::new();
         assert_eq!(

@@ -88,7 +88,7 @@ impl<'s> FuzzResultHandler<'s> {
             }
             Err(failure) => {
                 let seed = run.seed;
-                let note = format!("the smaller plan of seed {seed} could not be kept: {failure}");
+                let note = format!("cannot save the minimised plan of seed {seed}: {failure}");
                 report.warn(&note, ExitStatus::Expected);
             }
         }
@@ -131,7 +131,7 @@ mod tests {
         let args = Args::try_parse_from(line).unwrap();
         let checked = CheckedArgs::new(&args.options()).unwrap();
         let Some(Command::Fuzz(session)) = args.command else {
-            panic!("a session was typed");
+            panic!("expected the fuzz command");
         };
         let plan = Arc::new(fuzz::plan(session.profile, 1));
         let mut run = gatehouse_sim::run::run(&plan, 1, &checked.options(None));

@@ -93,7 +93,7 @@ pub(crate) fn execute_on(
     run_all(&work, args.jobs, |run| {
         let file = files
             .next()
-            .expect("one result for each piece of work, in order");
+            .expect("`run_all` yields one result per requested run, in order");
         let replay_args = format!("{} --seed {}", file.display(), run.seed);
         match report.add_run(&run, &replay_args) {
             Ok(_) => ControlFlow::Continue(()),

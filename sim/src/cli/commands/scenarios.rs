@@ -76,7 +76,7 @@ fn export_to(
             }
             Err(_) if fs::read(&file).is_ok_and(|existing| existing == text.as_bytes()) => {}
             Err(error) => {
-                let problem = format!("{}, and says something else", with_path(&file)(error));
+                let problem = format!("{}, and has different contents", with_path(&file)(error));
                 return Err(CommandError::Usage(problem));
             }
         }

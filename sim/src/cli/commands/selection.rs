@@ -26,7 +26,7 @@ pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandE
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (plan_args.what.parse::<u64>(), &plan_args.scenario) {
         (Ok(_), _) if plan_args.seed.is_some() => {
-            usage("--seed belongs to a plan file; a bare seed says it already")
+            usage("--seed cannot be used when the argument is already a seed")
         }
         (Ok(seed), Some(name)) => Ok(SelectedPlan::Scenarios(
             vec![scenarios::named(name)?],
@@ -36,11 +36,9 @@ pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandE
             plan_args.profile.unwrap_or(Profile::Default),
             seed,
         )),
-        (Err(_), Some(_)) => {
-            usage("--scenario belongs to a bare seed; a plan file says it already")
-        }
+        (Err(_), Some(_)) => usage("--scenario requires a seed as the argument, not a plan file"),
         (Err(_), None) if plan_args.profile.is_some() => {
-            usage("--profile belongs to a bare seed; a plan file says everything")
+            usage("--profile requires a seed as the argument, not a plan file")
         }
         // The argument looks like a seed, but is out of range or not a decimal number.
         (Err(problem), None)

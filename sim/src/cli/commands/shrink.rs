@@ -70,7 +70,7 @@ pub(crate) fn execute(
         [bug] => Some(bug),
         _ => {
             let problem =
-                "that name selects several switches, and one plan is made smaller for one of them";
+                "--bug selects several variants, but shrink needs exactly one: use SLUG/x";
             return Err(CommandError::Usage(problem.to_owned()));
         }
     };
@@ -168,8 +168,8 @@ fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestin
 /// Returns the message for a failure that did not reproduce. Such nondeterminism casts doubt on all other results.
 pub(crate) fn not_reproduced_message(failed: &Run, plan_file: &Path) -> String {
     format!(
-        "{} seed {}: the failure did not repeat with the same plan and seed, which is nondeterminism; the plan stays as it \
-         is: {}",
+        "{} seed {}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \
+         original plan is saved as {}",
         failed.scenario,
         failed.seed,
         plan_file.display()
@@ -181,7 +181,7 @@ impl SavedPlan {
     pub(crate) fn text(&self, args: &CheckedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
-            "{}: {} steps made {} and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
+            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
             self.scenario,
             self.steps,
             self.shrunk_ops,

@@ -93,7 +93,7 @@ pub(crate) fn execute(
     if first.len() != second.len() || first.is_empty() {
         let (one, other) = (first.len(), second.len());
         return Err(CommandError::Usage(format!(
-            "one process made {one} runs and the other {other}; see `run`"
+            "one process reported {one} runs and the other {other}; use `run` to investigate"
         )));
     }
     if args.format == OutputFormat::Text {
@@ -162,7 +162,7 @@ fn run_children(
         if output.status.code() == Some(ExitStatus::Usage as i32) || output.status.code().is_none()
         {
             let problem = format!(
-                "the process with {} ended with {}",
+                "the child process ({}) failed with {}",
                 config.name, output.status
             );
             return Err(CommandError::Usage(problem));
@@ -173,7 +173,8 @@ fn run_children(
         }
         results.push(lines);
     }
-    let [first, second] = <[Vec<ComparedRun>; 2]>::try_from(results).expect("there are two sides");
+    let [first, second] =
+        <[Vec<ComparedRun>; 2]>::try_from(results).expect("there are exactly two child processes");
     Ok([first, second])
 }
 
@@ -261,13 +262,13 @@ fn print_first_difference(
     if equal == one.len() && equal == other.len() {
         writeln!(
             out,
-            "    made once more, alone, the run is the same: what ran before or beside it matters"
+            "    rerun on its own, the traces match: the run depends on earlier or concurrent runs"
         )?;
         return Ok(());
     }
     writeln!(
         out,
-        "    made once more, alone, the traces part after {equal} lines:"
+        "    rerun on its own, the traces diverge after {equal} lines:"
     )?;
     for line in &one[equal.saturating_sub(CONTEXT_LINES)..equal] {
         writeln!(out, "      both  {line}")?;

@@ -95,7 +95,7 @@ impl Cluster {
         self.recorder
             .fault(format!("disk of n{member} full but for {free_bytes} bytes"));
         let free_bytes =
-            usize::try_from(free_bytes).expect("a checked plan leaves a gibibyte at most");
+            usize::try_from(free_bytes).expect("a validated plan leaves at most 1 GiB free");
         self.machine(member).disk().set_room(Some(free_bytes));
     }
 

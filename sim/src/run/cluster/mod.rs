@@ -116,7 +116,7 @@ impl Cluster {
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
         at.and_then(|at| self.servers.get(at))
-            .expect("a checked plan names existing members only")
+            .expect("a validated plan refers only to existing members")
     }
 
     fn machine(&self, member: u64) -> &Machine {
@@ -239,7 +239,10 @@ impl Cluster {
     }
 
     /// Stops dropping, duplicating and delaying individual raft messages.
-    #[expect(clippy::unused_self, reason = "it is the cluster's own traffic")]
+    #[expect(
+        clippy::unused_self,
+        reason = "the thread-local hook belongs to this cluster"
+    )]
     pub(crate) fn clear_message_faults(&self) {
         gatehouse::message_hooks::decide(None);
     }
@@ -456,21 +459,23 @@ fn record_exit(
 }
 
 fn address(member: u64) -> IpAddr {
-    let last = u8::try_from(member).expect("a checked plan has at most seven members");
+    let last = u8::try_from(member).expect("a validated plan has at most seven members");
     [10, 0, 0, last].into()
 }
 
 fn parse_version(version: &str) -> Version {
-    version.parse().expect("a checked plan names versions")
+    version
+        .parse()
+        .expect("a validated plan contains only valid versions")
 }
 
 /// Converts the plan's auto-compaction retention to the server's setting.
 fn retention(planned: record::Retention) -> Retention {
     match planned {
         record::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
-        record::Retention::Revisions(count) => {
-            Retention::Revisions(i64::try_from(count).expect("a checked plan keeps fewer"))
-        }
+        record::Retention::Revisions(count) => Retention::Revisions(
+            i64::try_from(count).expect("a validated plan's revision count fits in i64"),
+        ),
     }
 }
 

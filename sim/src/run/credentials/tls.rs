@@ -14,7 +14,7 @@ macro_rules! texts {
     };
 }
 
-const CERTIFICATES_ARE_VALID: &str = "the build's certificates and keys belong together";
+const CERTIFICATES_ARE_VALID: &str = "the built-in certificates match their keys";
 
 /// Returns the TLS configuration that every member uses for client and peer connections.
 pub(crate) fn for_member() -> Tls {

@@ -68,7 +68,9 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
     let cluster = &context.cluster;
     let mut pick_member = |members: &MemberSelector| match members {
         // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
-        MemberSelector::Rotate(list) => *rng.pick(list).expect("a checked plan has no empty list"),
+        MemberSelector::Rotate(list) => *rng
+            .pick(list)
+            .expect("a validated plan has no empty member list"),
         members => context.choose(members, &mut 0, rng),
     };
     match &fault.kind {

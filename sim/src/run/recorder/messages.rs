@@ -153,7 +153,8 @@ impl MessageLog {
         if sent.is_dropped {
             return MessageEnd::Lost("message loss".into());
         }
-        let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros()).expect("a few seconds");
+        let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros())
+            .expect("the connection timeout is only a few seconds");
         let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
             (Outage::LinkCut(from, to), "partition"),

@@ -263,11 +263,11 @@ fn time_and_message_count() -> (Duration, u64) {
 }
 
 fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).expect("a run ends centuries before its time overflows")
+    u64::try_from(time.as_nanos()).expect("the virtual time of a run fits in u64 nanoseconds")
 }
 
 fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).expect("a run ends centuries before its time overflows")
+    u64::try_from(time.as_micros()).expect("the virtual time of a run fits in u64 microseconds")
 }
 
 /// Observer that records the events reported by one member.
@@ -477,7 +477,10 @@ fn auto_compaction_revision(command: &Command) -> Option<u32> {
             caller: Caller::INTERNAL,
             op: state::Op::Compact(revision),
             ..
-        } => Some(u32::try_from(*revision).expect("a run writes fewer revisions than events")),
+        } => Some(
+            u32::try_from(*revision)
+                .expect("a run has fewer revisions than events, so a revision fits in u32"),
+        ),
         _ => None,
     }
 }

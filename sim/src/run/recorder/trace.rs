@@ -38,7 +38,7 @@ impl TraceHasher {
             lines.push(format!("{nanos} ns, {messages} messages: {what}"));
         }
         serde_json::to_writer(HashWriter(&mut self.hash), what)
-            .expect("events have string keys and a hash takes all bytes");
+            .expect("events serialise to JSON, and writing to a hasher cannot fail");
     }
 
     /// Adds a number to the hash.

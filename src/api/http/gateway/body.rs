@@ -27,7 +27,7 @@ pub(in crate::api::http) async fn read_all(body: Body, bytes_max: usize) -> Resu
     let body = read.map_err(
         |error| match error.is::<http_body_util::LengthLimitError>() {
             true => too_long_error(bytes_max),
-            false => Status::invalid_argument("the body ends too early"),
+            false => Status::invalid_argument("the request body is truncated"),
         },
     )?;
     Ok(body.to_bytes())
@@ -39,5 +39,5 @@ pub(super) fn too_long_error(bytes_max: usize) -> Status {
 }
 
 fn timeout_error() -> Status {
-    Status::deadline_exceeded("the body did not arrive in time")
+    Status::deadline_exceeded("timed out reading the request body")
 }

@@ -64,7 +64,8 @@ impl GatewayCall {
             // Responses come from the member's own services, so their size is not limited.
             Grpc::new(self.services).max_decoding_message_size(usize::MAX),
             Request::from_parts(self.metadata, Extensions::default(), message),
-            path.parse().expect("names are a path"),
+            path.parse()
+                .expect("service and method names form a valid URI path"),
             DynamicCodec::of(&self.method),
         )
     }

@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 /// Descriptor pool of all services. It is decoded on first use and shared by all members in the process.
 static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let services = include_bytes!("../../../pb/services.bin");
-    DescriptorPool::decode(services.as_slice()).expect("written by `gatehouse-proto-gen`")
+    DescriptorPool::decode(services.as_slice())
+        .expect("`gatehouse-proto-gen` writes a valid descriptor set")
 });
 
 /// Returns the descriptor of the RPC `name` of `service`.

@@ -56,7 +56,8 @@ async fn handle_request(
     }
     let State(Gateway { api, services }) = gateway;
     if api.uses_certificate_identity() && request.extensions().get::<CommonName>().is_some() {
-        let text = "a certificate with a common name is no identity for requests over HTTP: use one without, and a token\n";
+        let text = "a client certificate with a CN cannot authenticate requests over HTTP: use a certificate without a CN, \
+         and a token\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
     let bytes_max = body::bytes_max(api.request_bytes_max());

@@ -47,7 +47,9 @@ impl RequestReader {
             }
             match self.body.next().await {
                 Some(Ok(part)) => self.splitter.bytes.extend_from_slice(&part),
-                Some(Err(_)) => return Err(Status::invalid_argument("the body ends too early")),
+                Some(Err(_)) => {
+                    return Err(Status::invalid_argument("the request body is truncated"));
+                }
                 None => break,
             }
         }

@@ -66,7 +66,7 @@ pub(super) fn upgrade_connection(call: GatewayCall, mut request: Request) -> Res
     tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => serve_socket(call, connection).await,
-            Err(error) => tracing::debug!(%error, "a WebSocket did not begin"),
+            Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),
         }
     });
     response

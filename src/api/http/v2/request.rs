@@ -39,7 +39,7 @@ impl V2Handler {
     /// Adds the `x-etcd-cluster-id` header, which clients check.
     pub(super) fn with_cluster_id(&self, mut response: Response) -> Response {
         let id = format!("{:x}", self.api.v2_cluster_id());
-        let id = HeaderValue::try_from(id).expect("digits can be sent");
+        let id = HeaderValue::try_from(id).expect("hex digits are a valid header value");
         response.headers_mut().insert("x-etcd-cluster-id", id);
         response
     }

@@ -236,7 +236,9 @@ impl Api {
         let auth = hashes.auth_hash ^ (hashes.auth_hash >> 32);
         Ok(pb::HashResponse {
             header: hashes.header,
-            hash: hashes.hash ^ u32::try_from(auth & u64::from(u32::MAX)).expect("32 bits"),
+            hash: hashes.hash
+                ^ u32::try_from(auth & u64::from(u32::MAX))
+                    .expect("the value is masked to 32 bits"),
         })
     }
 

@@ -8,22 +8,22 @@ impl Api {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         page.histograms(
             "etcd_disk_wal_fsync_duration_seconds",
-            "How long the journal takes to make new log entries durable.",
+            "Time to write and sync new log entries to the journal.",
             [(Vec::new(), &metrics.journal_syncs)],
         );
         page.histograms(
             "etcd_disk_backend_commit_duration_seconds",
-            "How long the store's transactions take.",
+            "Time to commit a transaction to the store.",
             [(Vec::new(), &metrics.store_commits)],
         );
         page.histograms(
             "etcd_snap_db_save_total_duration_seconds",
-            "How long snapshots from the leader take to come in.",
+            "Time to receive a snapshot from the leader.",
             [(Vec::new(), &metrics.snapshots)],
         );
         page.gauge(
             "etcd_disk_defrag_inflight",
-            "Whether the store is being built anew.",
+            "Whether the store is being defragmented.",
             f64::from(self.node.defragments().get()),
         );
         for name in [
@@ -34,12 +34,12 @@ impl Api {
         }
         page.gauge(
             "etcd_mvcc_db_total_size_in_use_in_bytes",
-            "What keys and values take of it, every version counted.",
+            "Size of all keys and values in the store, including old versions.",
             status.db_size_in_use as f64,
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
-            "How much keys and values may take, every version counted.",
+            "Maximum size of all keys and values, including old versions.",
             self.node.config().quota_bytes as f64,
         );
     }
@@ -84,7 +84,7 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_auth_revision",
-            "How often users, roles and permissions have changed.",
+            "Number of changes to users, roles and permissions.",
             view.state.auth_revision() as f64,
         );
     }
@@ -93,7 +93,7 @@ impl Api {
         let (metrics, watch_counts) = (self.node.metrics(), self.node.watches().stats());
         page.gauge(
             "etcd_debugging_mvcc_watch_stream_total",
-            "Streams of watches that are open.",
+            "Open watch streams.",
             watch_counts.streams as f64,
         );
         page.gauge(
@@ -103,17 +103,17 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_mvcc_slow_watcher_total",
-            "Watches that lag, and read the store to catch up.",
+            "Lagging watches that are catching up from the store.",
             watch_counts.slow as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_pending_events_total",
-            "Changes of keys that wait to be fetched by watches.",
+            "Events that are queued for watches.",
             watch_counts.pending as f64,
         );
         page.counter(
             "etcd_debugging_mvcc_events_total",
-            "Changes of keys that watches were told.",
+            "Events that were sent to watches.",
             metrics.events.get(),
         );
         let entries = &metrics.entries;
@@ -124,17 +124,17 @@ impl Api {
         );
         page.counter(
             "etcd_debugging_lease_revoked_total",
-            "Leases that were ended, by a client or because their time was over.",
+            "Leases that were revoked by a client or expired.",
             entries.leases_revoked.get(),
         );
         page.counter(
             "etcd_debugging_lease_renewed_total",
-            "Renewals of leases that clients asked this member for.",
+            "Lease renewals requested from this member.",
             entries.leases_renewed.get(),
         );
         page.counter(
             "etcd_debugging_server_lease_expired_total",
-            "Leases that this member, as leader, ended because their time was over.",
+            "Expired leases that this member revoked as leader.",
             entries.leases_expired.get(),
         );
     }

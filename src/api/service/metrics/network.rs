@@ -7,12 +7,12 @@ impl Api {
     pub(super) fn add_network_metrics(&self, page: &mut MetricsPage) {
         page.counter(
             "etcd_network_client_grpc_received_bytes_total",
-            "Bytes from clients, on the port of gRPC.",
+            "Bytes received from clients on the gRPC port.",
             self.traffic.received(),
         );
         page.counter(
             "etcd_network_client_grpc_sent_bytes_total",
-            "Bytes to clients, on the port of gRPC.",
+            "Bytes sent to clients on the gRPC port.",
             self.traffic.sent(),
         );
         let local = format!("{:x}", self.node.member_id());
@@ -27,22 +27,22 @@ impl Api {
         };
         page.counters(
             "etcd_network_peer_sent_bytes_total",
-            "Bytes of raft's messages and of snapshots to another member.",
+            "Bytes of raft messages and snapshots sent to a peer.",
             each("To", |peer| &peer.sent),
         );
         page.counters(
             "etcd_network_peer_received_bytes_total",
-            "Bytes of raft's messages and of snapshots from another member.",
+            "Bytes of raft messages and snapshots received from a peer.",
             each("From", |peer| &peer.received),
         );
         page.counters(
             "etcd_network_peer_sent_failures_total",
-            "Raft's messages to another member that got lost.",
+            "Raft messages to a peer that were dropped.",
             each("To", |peer| &peer.lost),
         );
         page.histograms(
             "etcd_network_peer_round_trip_time_seconds",
-            "From a heartbeat to its answer, at the leader.",
+            "Round-trip time of heartbeats, measured at the leader.",
             peers
                 .iter()
                 .map(|(id, peer)| (labels([("To", id)]), &peer.round_trips)),
@@ -50,7 +50,7 @@ impl Api {
         let pair = |remote: &str| labels([("Local", &local), ("Remote", remote)]);
         page.gauges(
             "etcd_network_known_peers",
-            "Members that this one sends to.",
+            "Peers that this member sends messages to.",
             peers.iter().map(|(id, _)| (pair(id), 1.0)),
         );
         page.gauges(

@@ -9,17 +9,17 @@ pub(super) fn add_process_metrics(page: &mut MetricsPage) {
     };
     page.time(
         "process_cpu_seconds_total",
-        "Time on processors.",
+        "Total CPU time used by the process.",
         process.cpu,
     );
     page.gauge(
         "process_resident_memory_bytes",
-        "Memory that the process holds.",
+        "Resident memory of the process.",
         process.resident_bytes as f64,
     );
     page.gauge(
         "process_virtual_memory_bytes",
-        "Memory that the process may touch.",
+        "Virtual memory of the process.",
         process.virtual_bytes as f64,
     );
     page.gauge(
@@ -29,12 +29,12 @@ pub(super) fn add_process_metrics(page: &mut MetricsPage) {
     );
     page.gauge(
         "process_max_fds",
-        "How many files may be open.",
+        "Maximum number of open files.",
         process.open_files_max as f64,
     );
     page.gauge(
         "process_start_time_seconds",
-        "When the process started, in seconds since 1970.",
+        "Start time of the process, in seconds since the Unix epoch.",
         process.started,
     );
 }

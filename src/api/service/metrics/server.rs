@@ -16,22 +16,22 @@ impl Api {
         );
         page.gauge(
             "etcd_server_is_leader",
-            "Whether the member leads.",
+            "Whether the member is the leader.",
             f64::from(status.leader == id),
         );
         page.gauge(
             "etcd_server_is_learner",
-            "Whether the member has no vote yet.",
+            "Whether the member is a learner.",
             f64::from(self.is_learner()),
         );
         page.counter(
             "etcd_server_leader_changes_seen_total",
-            "How often the member has found a new leader.",
+            "Leader changes that the member has seen.",
             metrics.leader_changes.get(),
         );
         page.gauge(
             "etcd_server_proposals_committed_total",
-            "Index of the last log entry that a majority has.",
+            "Index of the last committed log entry.",
             metrics.committed.get() as f64,
         );
         page.gauge(
@@ -41,12 +41,12 @@ impl Api {
         );
         page.gauge(
             "etcd_server_proposals_pending",
-            "Proposals of calls that wait to be applied.",
+            "Client proposals that are waiting to be applied.",
             metrics.proposals.pending() as f64,
         );
         page.counter(
             "etcd_server_proposals_failed_total",
-            "Proposals of calls that ended without an answer.",
+            "Client proposals that ended without a result.",
             metrics.proposals.failed(),
         );
         page.counter(
@@ -56,17 +56,17 @@ impl Api {
         );
         page.counter(
             "etcd_server_slow_read_indexes_total",
-            "Questions for the commit index that had to be asked again.",
+            "ReadIndex requests that had to be retried.",
             metrics.slow_reads.get(),
         );
         page.counter(
             "etcd_server_read_indexes_failed_total",
-            "Reads that were given up without the commit index.",
+            "Reads that failed because their ReadIndex did not complete.",
             metrics.failed_reads.get(),
         );
         page.counter(
             "etcd_server_heartbeat_send_failures_total",
-            "Heartbeats that found no room on the way to a follower.",
+            "Heartbeats that were dropped because the queue to a follower was full.",
             metrics.lost_heartbeats.get(),
         );
         self.add_version_metrics(page);
@@ -82,7 +82,7 @@ impl Api {
         let version = self.version().etcd();
         page.gauges(
             "etcd_server_version",
-            "The release of etcd whose protocol is spoken, as a label.",
+            "The etcd release whose protocol this member implements, as a label.",
             [(labels([("server_version", version)]), 1.0)],
         );
         // Omit the patch number, as etcd does.
@@ -90,7 +90,7 @@ impl Api {
         let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
         page.gauges(
             "etcd_cluster_version",
-            "The release that all members can speak, as a label.",
+            "The etcd release that all members support, as a label.",
             [(labels([("cluster_version", minor)]), 1.0)],
         );
     }
@@ -99,12 +99,12 @@ impl Api {
         let checks = &self.health_checks;
         page.counter(
             "etcd_server_health_success",
-            "Questions to /health that found the member well.",
+            "Requests to /health that reported a healthy member.",
             checks.all.successes.get(),
         );
         page.counter(
             "etcd_server_health_failures",
-            "Questions to /health that found something wrong.",
+            "Requests to /health that reported a failure.",
             checks.all.failures.get(),
         );
         let checks = || {
@@ -119,7 +119,7 @@ impl Api {
         };
         page.gauges(
             "etcd_server_healthcheck",
-            "What the last question to /livez or /readyz found, for each check.",
+            "Result of the last request to /livez or /readyz, for each check.",
             checks().map(|(kind, name, _, is_healthy)| {
                 let labels = labels([("name", name), ("type", kind)]);
                 (labels, f64::from(is_healthy))
@@ -127,7 +127,7 @@ impl Api {
         );
         page.counters(
             "etcd_server_healthchecks_total",
-            "What all questions to /livez and /readyz found, for each check.",
+            "Results of all requests to /livez and /readyz, for each check.",
             checks().flat_map(|(kind, name, results, _)| {
                 let statuses = [
                     ("success", &results.successes),

@@ -124,7 +124,7 @@ impl Api {
         };
         let (header, applied) = self.write(call, Op::Txn(txn)).await?;
         let Response::Txn(done) = applied else {
-            unreachable!("a transaction was answered with {applied:?}")
+            unreachable!("unexpected result for a transaction: {applied:?}")
         };
         Ok((header, done.succeeded))
     }

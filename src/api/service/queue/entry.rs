@@ -132,7 +132,7 @@ impl Api {
         };
         let (header, applied) = self.write(call, Op::Txn(txn)).await?;
         let Response::Txn(done) = applied else {
-            unreachable!("a transaction was answered with {applied:?}")
+            unreachable!("unexpected result for a transaction: {applied:?}")
         };
         let mut found = done.responses.into_iter().map(|response| match response {
             TxnOpResponse::Range(found) => found.kvs.into_iter().next(),

@@ -68,7 +68,7 @@ impl Api {
             (V2Response::Written(event, may_read_previous), indexes) => {
                 Ok((event, may_read_previous, indexes))
             }
-            (other, _) => unreachable!("a change of a key was answered with {other:?}"),
+            (other, _) => unreachable!("unexpected result for a v2 key write: {other:?}"),
         }
     }
 
@@ -80,7 +80,7 @@ impl Api {
     ) -> Result<AuthChangeResponse, V2Error> {
         match self.v2_propose(context, V2Op::Change(change)).await? {
             (V2Response::Changed(answer), _) => Ok(answer),
-            (other, _) => unreachable!("a change of auth was answered with {other:?}"),
+            (other, _) => unreachable!("unexpected result for a v2 auth change: {other:?}"),
         }
     }
 
@@ -235,7 +235,7 @@ impl Api {
         let outcome = self.node.propose(command, context.deadline).await?;
         let done = match outcome.result? {
             Response::V2(result) => result?,
-            other => unreachable!("a request of the v2 API was answered with {other:?}"),
+            other => unreachable!("unexpected result for a v2 request: {other:?}"),
         };
         let index = match &done {
             V2Response::Written(event, _) => event.node.modified,

@@ -62,7 +62,10 @@ fn entries_that_need_a_new_version_are_rejected_until_all_members_upgrade() {
         let node = cluster.node(1).await;
         let deadline = Instant::now() + TIMEOUT;
         while node.view().state.version() == OLD {
-            assert!(Instant::now() < deadline, "the version does not rise");
+            assert!(
+                Instant::now() < deadline,
+                "the cluster version did not rise"
+            );
             sleep(super::cluster::HEARTBEAT).await;
         }
         for op in [op_needing_new_version("/k"), op_with_changed_semantics()] {

@@ -134,7 +134,8 @@ impl FileRegisterInner {
 impl FileRegisterState {
     fn write(&self, content: Slot) -> io::Result<()> {
         let file = self.file.as_deref();
-        let mut file = file.ok_or_else(|| io::Error::other("not created yet"))?;
+        let mut file =
+            file.ok_or_else(|| io::Error::other("the register file has not been created yet"))?;
         file.seek(SeekFrom::Start(self.next * SLOT_STRIDE))?;
         file.write_all(&content)
     }
@@ -152,7 +153,10 @@ fn replace(path: &Path, content: Slot) -> io::Result<File> {
     for at in 0..2 {
         file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
         let mut page = content.to_vec();
-        page.resize(usize::try_from(SLOT_STRIDE).expect("a page is small"), 0);
+        page.resize(
+            usize::try_from(SLOT_STRIDE).expect("the slot stride fits in usize"),
+            0,
+        );
         file.write_all(&page)?;
     }
     file.sync_all()?;
@@ -199,7 +203,7 @@ mod tests {
         register.0.state().syncing = true;
         for content in [3, 4] {
             register.set([content; REGISTER_BYTES]).unwrap();
-            assert_eq!(slots(&register), [2, 1], "one slot stays whole");
+            assert_eq!(slots(&register), [2, 1], "one slot stays intact");
         }
         register.0.sync(Duration::ZERO);
         assert_eq!(slots(&register), [2, 4]);

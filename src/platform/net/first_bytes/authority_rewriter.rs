@@ -28,7 +28,10 @@ const PADDED_OR_PRIORITY: u8 = 0x28;
 const AUTHORITY: usize = 1;
 
 /// Huffman-coded schemes and their replacements (`http-@` and `https-@`), as (length in bits, scheme, replacement).
-#[expect(clippy::unusual_byte_groupings, reason = "a group is a letter")]
+#[expect(
+    clippy::unusual_byte_groupings,
+    reason = "each group is the Huffman code of one character"
+)]
 const SCHEMES: [(u32, u64, u64); 2] = [
     (
         41,
@@ -253,7 +256,7 @@ mod tests {
             'p' => "101011",
             's' => "01000",
             't' => "01001",
-            other => panic!("{other} is in no host here"),
+            other => panic!("no Huffman code for {other} in this test"),
         };
         let mut bits: String = text.chars().map(code).collect();
         while !bits.len().is_multiple_of(8) {

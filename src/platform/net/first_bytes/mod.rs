@@ -44,7 +44,12 @@ impl<S: AsyncRead + Unpin> InspectedStream<S> {
                 rewriter.feed(&part[..count]);
             }
         });
-        let timed_out = |_| Error::new(ErrorKind::TimedOut, "the client did not begin to speak");
+        let timed_out = |_| {
+            Error::new(
+                ErrorKind::TimedOut,
+                "timed out waiting for the client's first bytes",
+            )
+        };
         let protocol = detection.await.map_err(timed_out)??;
         let rewriter = Some(rewriter);
         Ok((protocol, InspectedStream { stream, rewriter }))

@@ -89,5 +89,5 @@ impl PackedKeys {
 }
 
 fn offset(bytes: usize) -> u32 {
-    u32::try_from(bytes).expect("few keys, each shorter than a request")
+    u32::try_from(bytes).expect("the keys of one node total less than 4 GiB")
 }

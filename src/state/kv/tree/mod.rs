@@ -248,7 +248,7 @@ fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left
             *separators = separators.joined(&more.replaced(0..1, Some(&first)));
             children.extend_from_slice(others);
         }
-        _ => unreachable!("all leaves are equally deep"),
+        _ => unreachable!("all leaves are at the same depth"),
     }
 }
 

@@ -174,7 +174,7 @@ impl TranscriptRunner {
             limits,
         };
         let applied = self.commit(caller, Op::Authenticate(login));
-        assert!(applied.events.is_empty(), "a login changes no right");
+        assert!(applied.events.is_empty(), "a login must produce no events");
         match applied.result {
             Ok(Response::Authenticated(key)) => {
                 assert_eq!(
@@ -184,7 +184,11 @@ impl TranscriptRunner {
                         prefix_hash
                     }
                 );
-                let epoch = self.state.token(&key).expect("it was just issued").epoch;
+                let epoch = self
+                    .state
+                    .token(&key)
+                    .expect("the token was just issued")
+                    .epoch;
                 self.tokens.insert(token, (key, epoch));
                 format!("token of epoch {epoch}")
             }
@@ -193,7 +197,7 @@ impl TranscriptRunner {
                 assert_eq!(revision, self.state.auth_revision());
                 "ok".to_owned()
             }
-            Ok(response) => panic!("{response:?} is no answer to a login"),
+            Ok(response) => panic!("unexpected response to a login: {response:?}"),
             Err(error) => error.to_string(),
         }
     }
@@ -223,7 +227,11 @@ impl TranscriptRunner {
                 digest: meta.digest,
                 ..image.meta
             };
-            assert_eq!(self.state.image(), image, "a refusal changed something");
+            assert_eq!(
+                self.state.image(),
+                image,
+                "a rejected entry changed the state"
+            );
         }
         let auth_changed = applied.events.contains(&Event::AuthChanged);
         assert_eq!(auth_changed, meta.generation != before.meta().generation);
@@ -235,7 +243,7 @@ impl TranscriptRunner {
         assert_eq!(
             self.state,
             State::restore(self.store.image()),
-            "the store was told something else"
+            "the stored writes do not reproduce the state"
         );
         applied
     }

@@ -82,7 +82,10 @@ pub(super) fn request(command: &str) -> TranscriptCommand {
         at: 0,
     };
     let request = verb(&mut words);
-    assert!(words.peek().is_none(), "superfluous words in {command:?}");
+    assert!(
+        words.peek().is_none(),
+        "unexpected trailing words in {command:?}"
+    );
     request
 }
 
@@ -433,7 +436,9 @@ fn compare(words: &mut WordReader<'_>) -> Compare {
 
 /// Parses an argument of `expire`: `token=count`.
 fn due(word: &str) -> (String, u64) {
-    let (token, count) = word.split_once('=').expect("a due token is token=count");
+    let (token, count) = word
+        .split_once('=')
+        .expect("an argument of expire has the form token=count");
     (
         token.to_owned(),
         count.parse().expect("the count is a number"),

@@ -35,7 +35,7 @@ pub(super) fn response(response: &Response, state: &State, events: &str) -> Stri
         Response::LeaseRenewed(Some(ttl)) => format!("renewed for {ttl} s"),
         Response::LeaseRenewed(None) => "no such lease".to_owned(),
         Response::Admitted(_) | Response::Authenticated(_) | Response::AuthenticateAgain => {
-            panic!("only logins are answered so")
+            panic!("login responses are formatted by the runner's login method")
         }
     }
 }

@@ -8,25 +8,27 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// Reading the file failed with an I/O error.
-    #[error("cannot read it: {0}")]
+    #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
     /// The file is neither a Gatehouse backup nor an etcd snapshot.
-    #[error("it is no backup of a gatehouse cluster, and no snapshot of etcd")]
+    #[error("the file is neither a gatehouse backup nor an etcd snapshot")]
     Foreign,
     /// The backup has a format that this version does not read.
-    #[error("it has format {found}, and this version reads format {BACKUP_FORMAT}")]
+    #[error("the backup has format {found}, but this version reads format {BACKUP_FORMAT}")]
     Format {
         /// Format of the backup.
         found: u32,
     },
     /// The snapshot was written by an unsupported version of etcd.
-    #[error("etcd {found} wrote it, and this version reads what etcd 3.4, 3.5 and 3.6 write")]
+    #[error(
+        "the snapshot was written by etcd {found}, but this version reads snapshots of etcd 3.4, 3.5 and 3.6"
+    )]
     Etcd {
         /// The etcd version recorded in the snapshot.
         found: String,
     },
     /// The file is corrupt. The text describes the damage.
-    #[error("it is damaged: {0}")]
+    #[error("the file is damaged: {0}")]
     Damaged(&'static str),
     /// The file is a bbolt database, but it is truncated or has a damaged page.
     #[error(transparent)]

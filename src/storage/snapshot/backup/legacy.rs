@@ -62,7 +62,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         file.read_exact(&mut found)?;
         if found != header() {
             let format = found[MAGIC.len()..].first_chunk();
-            let found = u32::from_be_bytes(*format.expect("a head is longer"));
+            let found = u32::from_be_bytes(*format.expect("the header contains the format number"));
             return Err(BackupError::Format { found });
         }
         if length % BLOCK_BYTES != CHECKSUM_BYTES {
@@ -87,7 +87,8 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
     /// parts are valid.
     pub(super) fn rows(&mut self) -> Result<Option<Vec<RawRow>>, BackupError> {
-        const INVALID_PART: BackupError = BackupError::Damaged("a part is not as it was written");
+        const INVALID_PART: BackupError =
+            BackupError::Damaged("a part has an invalid length, encoding, number or checksum");
         if self.ended {
             return Ok(None);
         }
@@ -124,8 +125,8 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
             }
         }
         Ok(BackupStatus {
-            hash: u32::try_from(self.checksum >> 32).expect("32 bits are left"),
-            revision: revision.ok_or(BackupError::Damaged("it has no state"))?,
+            hash: u32::try_from(self.checksum >> 32).expect("the upper half of a u64 fits in u32"),
+            revision: revision.ok_or(BackupError::Damaged("the state row is missing"))?,
             total_keys,
             total_size: self.length,
         })

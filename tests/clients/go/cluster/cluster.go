@@ -49,7 +49,7 @@ func Run(use func(*Cluster) int, prefixes map[string][]string, flags ...string) 
 		err = cluster.EnableAuth(prefixes)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "no cluster to test:", err)
+		fmt.Fprintln(os.Stderr, "cannot set up the test cluster:", err)
 		return 1
 	}
 	return use(cluster)
@@ -77,7 +77,7 @@ func (c *Cluster) Stop() error {
 func (c *Cluster) members(arguments ...string) (string, error) {
 	program := os.Getenv("MEMBERS")
 	if program == "" {
-		return "", errors.New("no variable MEMBERS: start these tests with `tests/clients/run go`")
+		return "", errors.New("MEMBERS is not set: run these tests with `tests/clients/run go`")
 	}
 	command := exec.Command(program, arguments...)
 	command.Stderr = os.Stderr

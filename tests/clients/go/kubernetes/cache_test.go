@@ -22,18 +22,18 @@ var cacheTests = []struct {
 	run  func(context.Context, *testing.T, *store)
 }{
 	{"get", plain(storagetesting.RunTestGet)},
-	{"list by pages", plain(storagetesting.RunTestListPaging)},
+	{"paginated list", plain(storagetesting.RunTestListPaging)},
 	{"list namespaces", plain(storagetesting.RunTestNamespaceScopedList)},
 	{"list one key", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestGetListNonRecursive(ctx, t, s.write, s)
 	}},
-	{"list what is newest", func(ctx context.Context, t *testing.T, s *store) {
+	{"consistent list", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestConsistentList(ctx, t, s, s.write, true, true, true)
 	}},
-	{"update while others write", plain(storagetesting.RunTestGuaranteedUpdateWithConflict)},
+	{"update with conflict", plain(storagetesting.RunTestGuaranteedUpdateWithConflict)},
 	{"watch", plain(storagetesting.RunTestWatch)},
 	{"watch from a revision", plain(storagetesting.RunTestWatchFromNonZero)},
-	{"watch and be late", plain(storagetesting.RunTestDelayedWatchDelivery)},
+	{"watch with delayed delivery", plain(storagetesting.RunTestDelayedWatchDelivery)},
 }
 
 func TestCache(t *testing.T) {

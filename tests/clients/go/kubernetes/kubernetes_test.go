@@ -18,32 +18,32 @@ var storageTests = []struct {
 	run  func(context.Context, *testing.T, *store)
 }{
 	{"create", func(ctx context.Context, t *testing.T, s *store) { storagetesting.RunTestCreate(ctx, t, s, s.isStored) }},
-	{"create for a while", plain(storagetesting.RunTestCreateWithTTL)},
-	{"create what is there", plain(storagetesting.RunTestCreateWithKeyExist)},
+	{"create with TTL", plain(storagetesting.RunTestCreateWithTTL)},
+	{"create an existing key", plain(storagetesting.RunTestCreateWithKeyExist)},
 	{"get", plain(storagetesting.RunTestGet)},
 
 	{"delete", plain(storagetesting.RunTestUnconditionalDelete)},
-	{"delete under conditions", plain(storagetesting.RunTestConditionalDelete)},
-	{"delete while others write", plain(storagetesting.RunTestDeleteWithConflict)},
-	{"delete what one knows", plain(storagetesting.RunTestDeleteWithSuggestionAndConflict)},
+	{"conditional delete", plain(storagetesting.RunTestConditionalDelete)},
+	{"delete with conflict", plain(storagetesting.RunTestDeleteWithConflict)},
+	{"delete with suggestion and conflict", plain(storagetesting.RunTestDeleteWithSuggestionAndConflict)},
 
 	{"update", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestGuaranteedUpdate(ctx, t, s, s.isStored)
 	}},
-	{"update for a while", plain(storagetesting.RunTestGuaranteedUpdateWithTTL)},
-	{"update while others write", plain(storagetesting.RunTestGuaranteedUpdateWithConflict)},
-	{"update what one knows", plain(storagetesting.RunTestGuaranteedUpdateWithSuggestionAndConflict)},
-	{"update what is stored in an older form", func(ctx context.Context, t *testing.T, s *store) {
+	{"update with TTL", plain(storagetesting.RunTestGuaranteedUpdateWithTTL)},
+	{"update with conflict", plain(storagetesting.RunTestGuaranteedUpdateWithConflict)},
+	{"update with suggestion and conflict", plain(storagetesting.RunTestGuaranteedUpdateWithSuggestionAndConflict)},
+	{"update data stored in an older format", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestGuaranteedUpdateChecksStoredData(ctx, t, s)
 	}},
 
-	{"list by pages", plain(storagetesting.RunTestListPaging)},
+	{"paginated list", plain(storagetesting.RunTestListPaging)},
 	{"list a prefix", plain(storagetesting.RunTestGetListRecursivePrefix)},
 	{"list namespaces", plain(storagetesting.RunTestNamespaceScopedList)},
 	{"list one key", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestGetListNonRecursive(ctx, t, s.write, s)
 	}},
-	{"list what is newest", func(ctx context.Context, t *testing.T, s *store) {
+	{"consistent list", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestConsistentList(ctx, t, s, s.write, false, true, false)
 	}},
 	{"list at a revision", func(ctx context.Context, t *testing.T, s *store) {
@@ -53,24 +53,24 @@ var storageTests = []struct {
 	{"watch", plain(storagetesting.RunTestWatch)},
 	{"watch a deletion", plain(storagetesting.RunTestDeleteTriggerWatch)},
 	{"watch from a revision", plain(storagetesting.RunTestWatchFromNonZero)},
-	{"watch and be late", plain(storagetesting.RunTestDelayedWatchDelivery)},
-	{"watch and give up", plain(storagetesting.RunTestWatchContextCancel)},
+	{"watch with delayed delivery", plain(storagetesting.RunTestDelayedWatchDelivery)},
+	{"watch with cancelled context", plain(storagetesting.RunTestWatchContextCancel)},
 	{"watch namespaces", plain(storagetesting.RunTestNamespaceScopedWatch)},
-	{"watch what was there and comes", plain(storagetesting.RunWatchSemanticInitialEventsExtended)},
-	{"watch for progress", func(ctx context.Context, t *testing.T, s *store) {
+	{"watch with initial events", plain(storagetesting.RunWatchSemanticInitialEventsExtended)},
+	{"watch with progress notifications", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunOptionalTestProgressNotify(ctx, t, s, s.write)
 	}},
 
 	{"compact", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestCompactRevision(ctx, t, s, s.write, s.compact)
 	}},
-	{"list in every way, after a compaction", func(ctx context.Context, t *testing.T, s *store) {
+	{"list with all options after a compaction", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestList(ctx, t, s, s.compact, false, storagetesting.NewKubernetesRecorder(nil))
 	}},
-	{"list by pages through a compaction", func(ctx context.Context, t *testing.T, s *store) {
+	{"paginated list across a compaction", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestListInconsistentContinuation(ctx, t, s, s.compact)
 	}},
-	{"watch through a compaction", func(ctx context.Context, t *testing.T, s *store) {
+	{"watch across a compaction", func(ctx context.Context, t *testing.T, s *store) {
 		storagetesting.RunTestWatchFromZero(ctx, t, s, s.compact)
 	}},
 }
@@ -88,7 +88,7 @@ func plain(run func(context.Context, *testing.T, storage.Interface)) func(contex
 	return func(ctx context.Context, t *testing.T, s *store) { run(ctx, t, s) }
 }
 
-func TestStrangerGetsNothing(t *testing.T) {
+func TestUserWithoutPermissionIsDenied(t *testing.T) {
 	ctx, strange := t.Context(), newStore(t, "stranger")
 	pod := &example.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "pod"}}
 	for what, err := range map[string]error{
@@ -97,7 +97,7 @@ func TestStrangerGetsNothing(t *testing.T) {
 		"list":   strange.GetList(ctx, "/pods/", storage.ListOptions{Predicate: storage.Everything, Recursive: true}, &example.PodList{}),
 	} {
 		if !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Errorf("%s as a stranger: got %v, want %v", what, err, rpctypes.ErrPermissionDenied)
+			t.Errorf("%s without permission: got %v, want %v", what, err, rpctypes.ErrPermissionDenied)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func insist(ctx context.Context, t *testing.T, what string, call func(context.Co
 }
 
 // The API server's watch cache survives a restart of each member, and a list includes every object created before it.
-func TestCacheThroughRestarts(t *testing.T) {
+func TestCacheStaysConsistentAcrossRestarts(t *testing.T) {
 	ctx, cached := patient(t), newStore(t, "apiserver")
 	cached.cache(ctx, t)
 	for number, name := range members.Names {

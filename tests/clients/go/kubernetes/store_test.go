@@ -145,7 +145,7 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 	for s.CompactRevision() < int64(wanted) {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("the store has not seen the compaction: %v", ctx.Err())
+			t.Fatalf("the store did not observe the compaction: %v", ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -76,7 +76,7 @@ fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
     let mut revision = newest;
     for _ in 0..4 {
-        revision += i64::try_from(rng.between(1, 4)).expect("small");
+        revision += i64::try_from(rng.between(1, 4)).expect("the step fits in i64");
         ops.push(Op::Compact { revision });
         ops.extend((-1..=1).map(|beside| get("a", KEYS_END, revision + beside)));
     }

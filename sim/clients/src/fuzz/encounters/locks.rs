@@ -31,7 +31,7 @@ pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
     }
     let is_election = rng.chance(ELECTION_SHARE);
     for number in 1..=rng.between(3, 6) {
-        let lease = LEASE_ID_BASE + i64::try_from(number).expect("small");
+        let lease = LEASE_ID_BASE + i64::try_from(number).expect("the client number fits in i64");
         clients.push(Client {
             name: format!("locker-{number}"),
             certificate: None,
@@ -44,7 +44,7 @@ pub(in crate::fuzz) fn add(clients: &mut Vec<Client>, rng: &mut Rng) {
 }
 
 fn steps_of(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<Step> {
-    let ttl = i64::try_from(rng.between(2, 12)).expect("small");
+    let ttl = i64::try_from(rng.between(2, 12)).expect("the TTL fits in i64");
     let mut steps = vec![
         Step::plain(login_as("root")),
         Step::plain(Op::LeaseGrant { lease, ttl }),

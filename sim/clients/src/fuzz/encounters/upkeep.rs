@@ -95,7 +95,7 @@ fn op(kind: MaintenanceCallKind, cluster: &Cluster, rng: &mut Rng) -> Op {
         MaintenanceCallKind::Defragment => Op::Defragment {},
         // A short plan reaches about 40 revisions.
         MaintenanceCallKind::Compact => Op::Compact {
-            revision: i64::try_from(rng.between(1, 40)).expect("small"),
+            revision: i64::try_from(rng.between(1, 40)).expect("the revision fits in i64"),
         },
     }
 }

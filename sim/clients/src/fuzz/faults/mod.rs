@@ -205,7 +205,8 @@ fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultK
             ppm: drift(rng),
         },
         FaultChoice::ClockJump => {
-            let ms = i64::try_from(rng.between(0, 7_200_000)).expect("small") - 3_600_000;
+            let ms =
+                i64::try_from(rng.between(0, 7_200_000)).expect("the jump fits in i64") - 3_600_000;
             FaultKind::ClockJump { member, ms }
         }
         FaultChoice::PowerCut

@@ -76,7 +76,10 @@ impl FocusedPlanBuilder {
             copies: None,
             steps,
         });
-        self.plan.clients.last_mut().expect("it was just added")
+        self.plan
+            .clients
+            .last_mut()
+            .expect("a client was just added")
     }
 
     /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns its timing for further changes.
@@ -88,7 +91,12 @@ impl FocusedPlanBuilder {
             ..FaultTime::default()
         };
         self.plan.faults.push(Fault { kind, when });
-        &mut self.plan.faults.last_mut().expect("it was just added").when
+        &mut self
+            .plan
+            .faults
+            .last_mut()
+            .expect("a fault was just added")
+            .when
     }
 }
 

@@ -16,7 +16,10 @@ impl Plan {
         let field = "cluster.drift_ppm";
         if drifts.len() as u64 > self.cluster.members {
             let (listed, members) = (drifts.len(), self.cluster.members);
-            return invalid(field, format!("{listed} clocks for {members} members"));
+            return invalid(
+                field,
+                format!("lists {listed} clocks, but there are only {members} members"),
+            );
         }
         drifts
             .iter()
@@ -41,6 +44,6 @@ fn check_magnitude(field: &str, number: i64, max: u64) -> CheckResult {
     if number.unsigned_abs() <= max {
         Ok(())
     } else {
-        invalid(field, format!("-{max} to {max}, not {number}"))
+        invalid(field, format!("must be -{max} to {max}, not {number}"))
     }
 }

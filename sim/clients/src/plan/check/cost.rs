@@ -14,14 +14,16 @@ impl Plan {
         if let Some(kbit) = self.network.bandwidth_kbit
             && !(1..=BANDWIDTH_KBIT_MAX).contains(&kbit)
         {
-            let problem = format!("1 to {BANDWIDTH_KBIT_MAX}, not {kbit}");
+            let problem = format!("must be 1 to {BANDWIDTH_KBIT_MAX}, not {kbit}");
             return invalid("network.bandwidth_kbit", problem);
         }
         if let Some(span) = self.cluster.row_us
             && (span.low > span.high || span.high > ROW_US_MAX)
         {
             let (low, high) = (span.low, span.high);
-            let problem = format!("0 to {ROW_US_MAX}, the lowest first, not [{low}, {high}]");
+            let problem = format!(
+                "must be 0 to {ROW_US_MAX} with the lower bound first, not [{low}, {high}]"
+            );
             return invalid("cluster.row_us", problem);
         }
         let sync_ms = self.cluster.sync_ms;

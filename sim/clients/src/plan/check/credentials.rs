@@ -19,15 +19,21 @@ impl Plan {
         let field = |name: &str| format!("cluster.signed_tokens.{name}");
         if !METHODS.contains(&signed.method.as_str()) {
             let known = METHODS.join(", ");
-            let problem = format!("there is no \"{}\", only {known}", signed.method);
+            let problem = format!(
+                "unknown method \"{}\"; expected one of {known}",
+                signed.method
+            );
             return invalid(field("method"), problem);
         }
         if !(1..=TTL_S_MAX).contains(&signed.ttl_s) {
-            let problem = format!("1 to {TTL_S_MAX}, not {}", signed.ttl_s);
+            let problem = format!("must be 1 to {TTL_S_MAX}, not {}", signed.ttl_s);
             return invalid(field("ttl_s"), problem);
         }
         if signed.is_symmetric() && !signed.verify_only.is_empty() {
-            let problem = format!("with {}, whoever verifies can sign", signed.method);
+            let problem = format!(
+                "cannot be used with {}, whose verification key can also sign",
+                signed.method
+            );
             return invalid(field("verify_only"), problem);
         }
         let mut members = signed.verify_only.iter();
@@ -42,16 +48,19 @@ impl Plan {
             };
             let field = format!("client \"{}\", certificate", client.name);
             if !self.cluster.tls {
-                return invalid(field, "the cluster does not speak TLS");
+                return invalid(field, "requires cluster.tls = true");
             }
             if client.steps.iter().any(|step| step.op.place().is_some()) {
-                return invalid(field, "locks and elections are for clients with tokens");
+                return invalid(
+                    field,
+                    "a client with a certificate cannot use locks or elections",
+                );
             }
             if !CERTIFICATES.contains(&name.as_str()) {
                 let known = CERTIFICATES.join(", ");
                 return invalid(
                     field,
-                    format!("there is none for \"{name}\", only for {known}"),
+                    format!("there is no certificate for \"{name}\"; expected one of {known}"),
                 );
             }
         }
@@ -65,13 +74,16 @@ impl Plan {
         };
         let field = format!("{field}, issue");
         if step.op != (Op::AuthStatus {}) {
-            return invalid(field, "only auth-status tells the auth revision");
+            return invalid(
+                field,
+                "only allowed on auth-status, which returns the auth revision",
+            );
         }
         if self.cluster.signed_tokens.is_none() {
-            return invalid(field, "the cluster has no signed tokens");
+            return invalid(field, "requires cluster.signed_tokens");
         }
         if issue.ttl_s > TTL_S_MAX {
-            let problem = format!("ttl_s is at most {TTL_S_MAX}, not {}", issue.ttl_s);
+            let problem = format!("ttl_s must be at most {TTL_S_MAX}, not {}", issue.ttl_s);
             return invalid(field, problem);
         }
         Ok(())

@@ -28,7 +28,7 @@ impl Plan {
         }
         let members = self.cluster.members;
         let problem = format!(
-            "{count} times disk-rot or disk-loss; of {members} members at most {max} may lose their store"
+            "{count} disk-rot or disk-loss faults, but at most {max} of {members} members may lose their store"
         );
         invalid("fault", problem)
     }
@@ -58,17 +58,20 @@ fn check_count(field: &str, number: u64, max: u64) -> CheckResult {
     if (1..=max).contains(&number) {
         Ok(())
     } else {
-        invalid(field, format!("1 to {max}, not {number}"))
+        invalid(field, format!("must be 1 to {max}, not {number}"))
     }
 }
 
 fn check_span(field: &str, span: Span, max: u64) -> CheckResult {
     if span.low > span.high {
         let Span { low, high } = span;
-        return invalid(field, format!("[{low}, {high}] has its lowest number last"));
+        return invalid(
+            field,
+            format!("the lower bound must come first in [{low}, {high}]"),
+        );
     }
     if span.high > max {
-        return invalid(field, format!("at most {max}, not {}", span.high));
+        return invalid(field, format!("must be at most {max}, not {}", span.high));
     }
     Ok(())
 }

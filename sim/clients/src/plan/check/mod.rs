@@ -77,17 +77,17 @@ impl Plan {
         if !(1..=MEMBERS_MAX).contains(&cluster.members) {
             return invalid(
                 "cluster.members",
-                format!("1 to {MEMBERS_MAX}, not {}", cluster.members),
+                format!("must be 1 to {MEMBERS_MAX}, not {}", cluster.members),
             );
         }
         if cluster.machines() > MEMBERS_MAX {
-            let problem = format!("with the members no more than {MEMBERS_MAX}");
+            let problem = format!("members and spares together must not exceed {MEMBERS_MAX}");
             return invalid("cluster.spares", problem);
         }
         if !(1..=10_000).contains(&cluster.heartbeat_ms) {
             return invalid(
                 "cluster.heartbeat_ms",
-                format!("1 to 10000, not {}", cluster.heartbeat_ms),
+                format!("must be 1 to 10000, not {}", cluster.heartbeat_ms),
             );
         }
         let least = cluster.heartbeat_ms * 5;
@@ -95,7 +95,7 @@ impl Plan {
             return invalid(
                 "cluster.election_ms",
                 format!(
-                    "five heartbeats ({least}) to 60000, not {}",
+                    "must be five heartbeats ({least}) to 60000, not {}",
                     cluster.election_ms
                 ),
             );
@@ -133,7 +133,7 @@ impl Plan {
         if self.expect.max_gap_ms.is_some() && !retries {
             return invalid(
                 "expect.max_gap_ms",
-                "only clients with retry = true are measured, and there is none",
+                "applies only to clients with retry = true, and the plan has none",
             );
         }
         let unknown = |name: &&String| !self.clients.iter().any(|client| client.is_called(name));
@@ -151,7 +151,7 @@ impl Plan {
         if tokens.ttl_ms < self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN {
             let least = self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN;
             let problem = format!(
-                "{TOKEN_TTL_HEARTBEATS_MIN} heartbeats ({least}) at least, not {}",
+                "must be at least {TOKEN_TTL_HEARTBEATS_MIN} heartbeats ({least}), not {}",
                 tokens.ttl_ms
             );
             return invalid("tokens.ttl_ms", problem);
@@ -162,7 +162,7 @@ impl Plan {
             ("tokens.total_max", tokens.total_max),
         ] {
             if most == 0 {
-                return invalid(field, "1 at least, or nobody could log in");
+                return invalid(field, "must be at least 1, or no login could succeed");
             }
         }
         Ok(())
@@ -180,7 +180,10 @@ impl Plan {
                 let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
                 return invalid(
                     format!("{field}, name"),
-                    format!("there is no \"{}\", only {names}", window.name),
+                    format!(
+                        "unknown window \"{}\"; expected one of {names}",
+                        window.name
+                    ),
                 );
             }
             if let Some(member) = window.member {
@@ -195,7 +198,9 @@ impl Plan {
             Some(name) => {
                 let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
                 let marks = Mark::ALL.map(Mark::name).join(", ");
-                let problem = format!("there is no \"{name}\", only {names}, {marks}");
+                let problem = format!(
+                    "unknown window or coverage point \"{name}\"; expected one of {names}, {marks}"
+                );
                 invalid("expect.marks", problem)
             }
             None => Ok(()),
@@ -209,7 +214,7 @@ impl Plan {
         } else {
             invalid(
                 field,
-                format!("members are numbered 1 to {members}, there is no {member}"),
+                format!("there is no member {member}; members are numbered 1 to {members}"),
             )
         }
     }
@@ -218,7 +223,7 @@ impl Plan {
         match members {
             MemberSelector::One(member) => self.check_member(field, *member),
             MemberSelector::Rotate(list) if list.is_empty() => {
-                invalid(field, "an empty list names no member")
+                invalid(field, "the list of members must not be empty")
             }
             MemberSelector::Rotate(list) => list
                 .iter()
@@ -259,7 +264,7 @@ impl Plan {
             if client.name == "setup" || client.name.starts_with("liveness") {
                 return invalid(
                     field,
-                    format!("\"{}\" is a name of the simulator's own", client.name),
+                    format!("the name \"{}\" is reserved by the simulator", client.name),
                 );
             }
             self.check_members(
@@ -274,7 +279,10 @@ impl Plan {
                 )?;
             }
             if client.copies == Some(0) {
-                return invalid(format!("client \"{}\", copies", client.name), "1 at least");
+                return invalid(
+                    format!("client \"{}\", copies", client.name),
+                    "must be at least 1",
+                );
             }
         }
         for (at, step) in self.setup.iter().enumerate() {
@@ -290,7 +298,8 @@ impl Plan {
                 .filter_map(|(field, is_set)| is_set.then_some(field));
             let awaited = step.waits().map(|(field, _)| field);
             if let Some(field) = awaited.chain(is_set).next() {
-                let problem = "set-up steps run once, one after the other, until each is done";
+                let problem =
+                    "not allowed in set-up steps, which run in order until each has succeeded once";
                 return invalid(format!("setup, step {}, {field}", at + 1), problem);
             }
         }
@@ -321,19 +330,19 @@ impl Plan {
         if !(1..=STEPS_MAX).contains(&step.times()) {
             return invalid(
                 format!("{field}, repeat"),
-                format!("1 to {STEPS_MAX}, not {}", step.times()),
+                format!("must be 1 to {STEPS_MAX}, not {}", step.times()),
             );
         }
         if step.times() > 1 && when.label.is_some() {
             return invalid(
                 format!("{field}, label"),
-                "a repeated step has no single moment to wait for",
+                "a repeated step cannot have a label",
             );
         }
         if when.anonymous && (when.session.is_some() || when.use_token_of.is_some()) {
             return invalid(
                 format!("{field}, anonymous"),
-                "a step without a token has no session",
+                "cannot be used with session or use_token_of",
             );
         }
         let is_login = matches!(step.op, Op::Login { .. });
@@ -342,11 +351,14 @@ impl Plan {
             ("use_token_of", when.use_token_of.is_some()),
         ] {
             if is_login && is_set {
-                return invalid(format!("{field}, {name}"), "a login presents no token");
+                return invalid(
+                    format!("{field}, {name}"),
+                    "cannot be used on a login, which sends no token",
+                );
             }
         }
         if when.session.is_some() && when.use_token_of.is_some() {
-            let problem = "a step presents one token: the session's or that of another login";
+            let problem = "cannot be used with session";
             return invalid(format!("{field}, use_token_of"), problem);
         }
         self.check_target_member(field, &step.op)?;
@@ -375,7 +387,7 @@ impl Plan {
         }
         invalid(
             field,
-            format!("no spare is called {member}: cluster.spares says how many there are"),
+            format!("machine {member} is not a spare; cluster.spares sets the number of spares"),
         )
     }
 
@@ -386,7 +398,7 @@ impl Plan {
         if let Some(client) = self.clients.iter().find(copied) {
             return invalid(
                 format!("client \"{}\", copies", client.name),
-                "a step with a label that several clients run has no single moment to wait for",
+                "a client with copies cannot have labelled steps",
             );
         }
         let mut labels: BTreeMap<&str, &Step> = BTreeMap::new();
@@ -416,7 +428,10 @@ impl Plan {
             if let Some(label) = &step.when.use_token_of {
                 let field = format!("{field}, use_token_of");
                 if !known(field.clone(), label)?.gives_token() {
-                    return invalid(field, format!("the step labelled \"{label}\" is no login"));
+                    return invalid(
+                        field,
+                        format!("the step labelled \"{label}\" is not a login"),
+                    );
                 }
             }
         }
@@ -449,7 +464,7 @@ impl Plan {
                 && step.when.expect.is_none()
             {
                 let problem = format!(
-                    "no step creates \"{user}\"; if that is meant, say expect = \"refused\""
+                    "no step creates \"{user}\"; if this is intended, set expect = \"refused\""
                 );
                 return invalid(format!("{field}, user"), problem);
             }
@@ -461,8 +476,8 @@ impl Plan {
             ),
             None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => invalid(
                 "liveness",
-                "a plan that switches auth on must name a user with role root and its last password, or nobody could \
-                 show that the cluster works again",
+                "required when the plan enables auth: name a user with role root and its last password, so that \
+                 the run can verify that the cluster has recovered",
             ),
             _ => Ok(()),
         }
@@ -475,14 +490,14 @@ impl Plan {
             if !fault.kind.lasts() {
                 return invalid(
                     format!("{field}, for_ms"),
-                    "this kind of fault is over at once",
+                    "this kind of fault has no duration",
                 );
             }
         }
         if fault.when.wait_for.is_some() && fault.when.wait_for_start.is_some() {
             return invalid(
                 format!("{field}, wait_for"),
-                "wait for the start or for the end of a step, not for both",
+                "cannot be used with wait_for_start",
             );
         }
         match &fault.kind {
@@ -540,7 +555,7 @@ impl Plan {
         match a.iter().find(|member| b.contains(member)) {
             Some(both) => invalid(
                 format!("{field}, b"),
-                format!("member {both} stands on both sides"),
+                format!("member {both} is on both sides"),
             ),
             None => Ok(()),
         }

@@ -15,11 +15,15 @@ impl Plan {
     pub(super) fn check_retention(&self) -> CheckResult {
         match self.cluster.retention {
             Some(Retention::TimeMs(ms)) if !TIME_MS.contains(&ms) => {
-                let problem = format!("{} to {} ms, not {ms}", TIME_MS.start(), TIME_MS.end());
+                let problem = format!(
+                    "must be {} to {} ms, not {ms}",
+                    TIME_MS.start(),
+                    TIME_MS.end()
+                );
                 invalid("cluster.retention.time_ms", problem)
             }
             Some(Retention::Revisions(count)) if !(1..=REVISIONS_MAX).contains(&count) => {
-                let problem = format!("1 to {REVISIONS_MAX}, not {count}");
+                let problem = format!("must be 1 to {REVISIONS_MAX}, not {count}");
                 invalid("cluster.retention.revisions", problem)
             }
             _ => Ok(()),

@@ -13,15 +13,18 @@ pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckR
     if let Some(count) = when.in_flight {
         let field = format!("{field}, in_flight");
         if !(1..=IN_FLIGHT_MAX).contains(&count) {
-            return invalid(field, format!("1 to {IN_FLIGHT_MAX}, not {count}"));
+            return invalid(field, format!("must be 1 to {IN_FLIGHT_MAX}, not {count}"));
         }
         if client.is_none() {
-            return invalid(field, "set-up steps run one after the other");
+            return invalid(
+                field,
+                "not allowed in set-up steps, which run one at a time",
+            );
         }
         if !step.can_pipeline() {
             return invalid(
                 field,
-                "only calls for keys, `lease-grant`, `lease-keep-alive` and `status` can be sent at once",
+                "only key-value calls, `lease-grant`, `lease-keep-alive` and `status` can be sent concurrently",
             );
         }
         if let Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease } = step.op
@@ -29,7 +32,9 @@ pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckR
         {
             return invalid(
                 field,
-                format!("there are no {count} positive lease ids from {lease} on"),
+                format!(
+                    "needs {count} consecutive positive lease IDs, which do not exist starting at {lease}"
+                ),
             );
         }
     }
@@ -45,7 +50,7 @@ pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckR
     if when.json && client.is_some_and(|client| client.certificate.is_some()) {
         return invalid(
             format!("{field}, json"),
-            "the JSON gateway refuses a certificate that names a user",
+            "the JSON gateway rejects a client certificate that names a user",
         );
     }
     Ok(())

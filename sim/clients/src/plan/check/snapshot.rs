@@ -10,11 +10,11 @@ impl Plan {
     pub(super) fn check_snapshots(&self) -> CheckResult {
         let cluster = &self.cluster;
         if cluster.snapshot_count == 0 {
-            return invalid("cluster.snapshot_count", "1 at least, not 0");
+            return invalid("cluster.snapshot_count", "must be at least 1, not 0");
         }
         let bytes = cluster.snapshot_part_bytes;
         if !(1..=PART_BYTES_MAX).contains(&bytes) {
-            let problem = format!("1 to {PART_BYTES_MAX}, not {bytes}");
+            let problem = format!("must be 1 to {PART_BYTES_MAX}, not {bytes}");
             return invalid("cluster.snapshot_part_bytes", problem);
         }
         Ok(())

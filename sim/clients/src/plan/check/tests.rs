@@ -58,57 +58,57 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
         (
             "members = 3",
             "members = 8",
-            "cluster.members: 1 to 7, not 8",
+            "cluster.members: must be 1 to 7, not 8",
         ),
         (
             "members = 3",
             "members = 3\nspares = 5",
-            "cluster.spares: with the members no more than 7",
+            "cluster.spares: members and spares together must not exceed 7",
         ),
         (
             "do = \"put\", key = \"k\", value = \"v\"",
             "do = \"member-add\", new = 4",
-            "client \"alice\", step 2, member: no spare is called 4: cluster.spares says how many there are",
+            "client \"alice\", step 2, member: machine 4 is not a spare; cluster.spares sets the number of spares",
         ),
         (
             "do = \"put\", key = \"k\", value = \"v\"",
             "do = \"member-remove\", old = 4",
-            "client \"alice\", step 2, member: members are numbered 1 to 3, there is no 4",
+            "client \"alice\", step 2, member: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "members = 3",
             "members = 3\nheartbeat_ms = 0",
-            "cluster.heartbeat_ms: 1 to 10000, not 0",
+            "cluster.heartbeat_ms: must be 1 to 10000, not 0",
         ),
         (
             "members = 3",
             "members = 3\nelection_ms = 400",
-            "cluster.election_ms: five heartbeats (500) to 60000, not 400",
+            "cluster.election_ms: must be five heartbeats (500) to 60000, not 400",
         ),
         (
             "member = [1, 2]",
             "member = [1, 4]",
-            "client \"alice\", member: members are numbered 1 to 3, there is no 4",
+            "client \"alice\", member: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "member = [1, 2]",
             "member = []",
-            "client \"alice\", member: an empty list names no member",
+            "client \"alice\", member: the list of members must not be empty",
         ),
         (
             "[1, 5]",
             "[5, 1]",
-            "client \"alice\", step 2, after_ms: [5, 1] has its lowest number last",
+            "client \"alice\", step 2, after_ms: the lower bound must come first in [5, 1]",
         ),
         (
             "repeat = 3",
             "repeat = 0",
-            "client \"alice\", step 2, repeat: 1 to 10000, not 0",
+            "client \"alice\", step 2, repeat: must be 1 to 10000, not 0",
         ),
         (
             "repeat = 3",
             "timeout_ms = 0",
-            "client \"alice\", step 2, timeout_ms: 1 to 3600000 ms, not 0",
+            "client \"alice\", step 2, timeout_ms: must be 1 to 3600000 ms, not 0",
         ),
     ]);
 }
@@ -119,42 +119,42 @@ fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
         (
             "members = 3",
             "members = 3\ndrift_ppm = [1, 2, 3, 4]",
-            "cluster.drift_ppm: 4 clocks for 3 members",
+            "cluster.drift_ppm: lists 4 clocks, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"0.1\", \"0.2\", \"0.2\"]",
-            "cluster.versions: 4 versions for 3 members",
+            "cluster.versions: lists 4 versions, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"3.5\"]",
-            "cluster.versions: members can have 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
+            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
         ),
         (
             "members = 3",
             "members = 3\nsnapshot_count = 0",
-            "cluster.snapshot_count: 1 at least, not 0",
+            "cluster.snapshot_count: must be at least 1, not 0",
         ),
         (
             "members = 3",
             "members = 3\nsnapshot_part_bytes = 1048577",
-            "cluster.snapshot_part_bytes: 1 to 1048576, not 1048577",
+            "cluster.snapshot_part_bytes: must be 1 to 1048576, not 1048577",
         ),
         (
             "members = 3",
             "members = 3\ndrift_ppm = [100001]",
-            "cluster.drift_ppm: -100000 to 100000, not 100001",
+            "cluster.drift_ppm: must be -100000 to 100000, not 100001",
         ),
         (
             "members = 3",
             "members = 3\n[tokens]\nttl_ms = 999",
-            "tokens.ttl_ms: 10 heartbeats (1000) at least, not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeats (1000), not 999",
         ),
         (
             "members = 3",
             "members = 3\n[tokens]\ntotal_max = 0",
-            "tokens.total_max: 1 at least, or nobody could log in",
+            "tokens.total_max: must be at least 1, or no login could succeed",
         ),
     ]);
 }
@@ -180,52 +180,52 @@ fn steps_with_invalid_labels_tokens_or_users_are_rejected() {
         (
             "wait_for = \"in\", repeat = 3",
             "label = \"me\", use_token_of = \"me\"",
-            "client \"alice\", step 2, use_token_of: the step labelled \"me\" is no login",
+            "client \"alice\", step 2, use_token_of: the step labelled \"me\" is not a login",
         ),
         (
             "wait_for = \"in\"",
             "use_token_of = \"in\", session = \"s\"",
-            "client \"alice\", step 2, use_token_of: a step presents one token: the session's or that of another login",
+            "client \"alice\", step 2, use_token_of: cannot be used with session",
         ),
         (
             "label = \"in\"",
             "label = \"in\", anonymous = true",
-            "client \"alice\", step 1, anonymous: a login presents no token",
+            "client \"alice\", step 1, anonymous: cannot be used on a login, which sends no token",
         ),
         (
             "label = \"in\"",
             "label = \"in\", use_token_of = \"in\"",
-            "client \"alice\", step 1, use_token_of: a login presents no token",
+            "client \"alice\", step 1, use_token_of: cannot be used on a login, which sends no token",
         ),
         (
             "password = \"r\" }]",
             "password = \"r\", wait_for = \"in\" }]",
-            "setup, step 1, wait_for: set-up steps run once, one after the other, until each is done",
+            "setup, step 1, wait_for: not allowed in set-up steps, which run in order until each has succeeded once",
         ),
         (
             "password = \"r\" }]",
             "password = \"r\", expect = \"ok\" }]",
-            "setup, step 1, expect: set-up steps run once, one after the other, until each is done",
+            "setup, step 1, expect: not allowed in set-up steps, which run in order until each has succeeded once",
         ),
         (
             "wait_for = \"in\"",
             "wait_for = \"me\", label = \"me\"",
-            "client \"alice\", step 2, label: a repeated step has no single moment to wait for",
+            "client \"alice\", step 2, label: a repeated step cannot have a label",
         ),
         (
             "wait_for = \"in\", repeat = 3",
             "wait_for = \"me\", label = \"me\"",
-            "client \"alice\", step 2, wait_for: \"me\" never comes: steps wait for each other and none can go on",
+            "client \"alice\", step 2, wait_for: \"me\" is never reached, because steps wait for each other (deadlock)",
         ),
         (
             "\"login\", user = \"root\"",
             "\"login\", user = \"rot\"",
-            "client \"alice\", step 1, user: no step creates \"rot\"; if that is meant, say expect = \"refused\"",
+            "client \"alice\", step 1, user: no step creates \"rot\"; if this is intended, set expect = \"refused\"",
         ),
         (
             "name = \"alice\"",
             "name = \"setup\"",
-            "client 1, name: \"setup\" is a name of the simulator's own",
+            "client 1, name: the name \"setup\" is reserved by the simulator",
         ),
     ]);
 }
@@ -245,15 +245,15 @@ fn transactions_that_nest_too_deeply_or_hold_invalid_ops_are_rejected() {
     let rows = [
         (
             nested(9),
-            "client \"alice\", step 2: transactions nest at most 8 deep",
+            "client \"alice\", step 2: transactions must not nest more than 8 deep",
         ),
         (
             txn_of(&txn_of("do = \"user-list\"")),
-            "client \"alice\", step 2, success: a transaction holds put, get, delete and txn only",
+            "client \"alice\", step 2, success: a transaction can contain only put, get, delete and txn",
         ),
         (
             txn_of("do = \"get\", key = \"k\", revision = -1"),
-            "client \"alice\", step 2: a revision is not negative",
+            "client \"alice\", step 2: the revision must not be negative",
         ),
     ];
     for (step, message) in rows {
@@ -266,19 +266,19 @@ fn invalid_faults_and_delay_windows_are_rejected() {
     let rows = [
         (
             "[[window]]\nname = \"commit-to-publish\"\nms = [9, 3]",
-            "window 1, ms: [9, 3] has its lowest number last",
+            "window 1, ms: the lower bound must come first in [9, 3]",
         ),
         (
             "[[fault]]\nkind = \"kill\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"join\"\nmember = 3",
-            "fault 1, member: no spare is called 3: cluster.spares says how many there are",
+            "fault 1, member: machine 3 is not a spare; cluster.spares sets the number of spares",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = [1]\nb = [1, 2]",
-            "fault 1, b: member 1 stands on both sides",
+            "fault 1, b: member 1 is on both sides",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = []\nb = [2]",
@@ -286,11 +286,11 @@ fn invalid_faults_and_delay_windows_are_rejected() {
         ),
         (
             "[[fault]]\nkind = \"heal\"\nfor_ms = 5",
-            "fault 1, for_ms: this kind of fault is over at once",
+            "fault 1, for_ms: this kind of fault has no duration",
         ),
         (
             "[[fault]]\nkind = \"loss\"\nrate = 1.5",
-            "fault 1, rate: 0 to 0.9, not 1.5",
+            "fault 1, rate: must be 0 to 0.9, not 1.5",
         ),
         (
             "[[fault]]\nkind = \"heal\"\nwait_for = \"no\"",
@@ -302,19 +302,19 @@ fn invalid_faults_and_delay_windows_are_rejected() {
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = [1]\nb = [4]",
-            "fault 1, b: members are numbered 1 to 3, there is no 4",
+            "fault 1, b: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"clock-drift\"\nmember = 9\nppm = 1",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"clock-drift\"\nmember = 1\nppm = -100001",
-            "fault 1, ppm: -100000 to 100000, not -100001",
+            "fault 1, ppm: must be -100000 to 100000, not -100001",
         ),
         (
             "[[fault]]\nkind = \"clock-jump\"\nmember = 1\nms = 86400001",
-            "fault 1, ms: -86400000 to 86400000, not 86400001",
+            "fault 1, ms: must be -86400000 to 86400000, not 86400001",
         ),
     ];
     for (addition, message) in rows {
@@ -327,43 +327,43 @@ fn invalid_disk_faults_are_rejected() {
     let rows = [
         (
             "[[fault]]\nkind = \"cut-peers\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"disk-stall\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"power-cut\"\nmember = 1\noperations = [9, 3]",
-            "fault 1, operations: [9, 3] has its lowest number last",
+            "fault 1, operations: the lower bound must come first in [9, 3]",
         ),
         (
             "[[fault]]\nkind = \"power-cut\"\nmember = 1\noperations = 100001",
-            "fault 1, operations: at most 100000, not 100001",
+            "fault 1, operations: must be at most 100000, not 100001",
         ),
         (
             "[[fault]]\nkind = \"disk-error\"\nmember = 1\noperation = \"sync\"\nnext = 0",
-            "fault 1, next: 1 to 1000000, not 0",
+            "fault 1, next: must be 1 to 1000000, not 0",
         ),
         (
             "[[fault]]\nkind = \"disk-full\"\nmember = 1\nroom = 1073741825",
-            "fault 1, room: at most 1073741824, not 1073741825",
+            "fault 1, room: must be at most 1073741824, not 1073741825",
         ),
         (
             "[[fault]]\nkind = \"disk-slow\"\nmember = 1\nms = 0",
-            "fault 1, ms: 1 to 60000 ms, not 0",
+            "fault 1, ms: must be 1 to 60000 ms, not 0",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\nbytes = 4097",
-            "fault 1, bytes: 1 to 4096, not 4097",
+            "fault 1, bytes: must be 1 to 4096, not 4097",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\nrunning = true\nfor_ms = 5",
-            "fault 1, for_ms: this kind of fault is over at once",
+            "fault 1, for_ms: this kind of fault has no duration",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\n[[fault]]\nkind = \"disk-rot\"\nmember = 1",
-            "fault: 2 times disk-rot or disk-loss; of 3 members at most 1 may lose their store",
+            "fault: 2 disk-rot or disk-loss faults, but at most 1 of 3 members may lose their store",
         ),
     ];
     for (addition, message) in rows {
@@ -376,7 +376,7 @@ fn expect_marks_accepts_only_known_windows_and_coverage_points() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
     let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
-    let start = "expect.marks: there is no \"token-wait\", only password-checked-to-proposed, ";
+    let start = "expect.marks: unknown window or coverage point \"token-wait\"; expected one of password-checked-to-proposed, ";
     assert!(message.starts_with(start), "{message}");
     assert!(message.contains("token-waited, "), "{message}");
 }
@@ -410,27 +410,27 @@ fn invalid_drifts_token_limits_copies_and_bug_names_are_rejected() {
         (
             "members = 3",
             "members = 3\ndrift_ppm = [0, 0, 0, 1]",
-            "cluster.drift_ppm: 4 clocks for 3 members",
+            "cluster.drift_ppm: lists 4 clocks, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\ndrift_ppm = [-100001]",
-            "cluster.drift_ppm: -100000 to 100000, not -100001",
+            "cluster.drift_ppm: must be -100000 to 100000, not -100001",
         ),
         (
             "[cluster]",
             "[tokens]\nttl_ms = 999\n[cluster]",
-            "tokens.ttl_ms: 10 heartbeats (1000) at least, not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeats (1000), not 999",
         ),
         (
             "[cluster]",
             "[tokens]\nper_user_max = 0\n[cluster]",
-            "tokens.per_user_max: 1 at least, or nobody could log in",
+            "tokens.per_user_max: must be at least 1, or no login could succeed",
         ),
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 0",
-            "client \"alice\", copies: 1 at least",
+            "client \"alice\", copies: must be at least 1",
         ),
         (
             "name = \"alice\"",
@@ -440,7 +440,7 @@ fn invalid_drifts_token_limits_copies_and_bug_names_are_rejected() {
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 2",
-            "client \"alice\", copies: a step with a label that several clients run has no single moment to wait for",
+            "client \"alice\", copies: a client with copies cannot have labelled steps",
         ),
         (
             "setup =",
@@ -483,31 +483,34 @@ fn invalid_jwt_settings_are_rejected() {
     };
     let field = "cluster.signed_tokens";
     assert!(
-        with("{ method = \"none\" }").starts_with(&format!("{field}.method: there is no \"none\""))
+        with("{ method = \"none\" }")
+            .starts_with(&format!("{field}.method: unknown method \"none\""))
     );
     assert_eq!(
         with("{ ttl_s = 0 }"),
-        format!("{field}.ttl_s: 1 to 864000, not 0")
+        format!("{field}.ttl_s: must be 1 to 864000, not 0")
     );
     assert_eq!(
         with("{ method = \"HS256\", verify_only = [1] }"),
-        format!("{field}.verify_only: with HS256, whoever verifies can sign")
+        format!(
+            "{field}.verify_only: cannot be used with HS256, whose verification key can also sign"
+        )
     );
     assert_eq!(
         with("{ verify_only = [4] }"),
-        format!("{field}.verify_only: members are numbered 1 to 3, there is no 4")
+        format!("{field}.verify_only: there is no member 4; members are numbered 1 to 3")
     );
     assert_errors(&[(
         "repeat = 3",
         "issue = { user = \"root\" }",
-        "client \"alice\", step 2, issue: only auth-status tells the auth revision",
+        "client \"alice\", step 2, issue: only allowed on auth-status, which returns the auth revision",
     )]);
     let unsigned = BASE.replacen(
         "{ do = \"put\", key = \"k\", value = \"v\",",
         "{ do = \"auth-status\", issue = { user = \"root\" },",
         1,
     );
-    let expected = "client \"alice\", step 2, issue: the cluster has no signed tokens";
+    let expected = "client \"alice\", step 2, issue: requires cluster.signed_tokens";
     assert_eq!(validation_error(&unsigned), expected);
 }
 
@@ -516,12 +519,12 @@ fn client_certificate_requires_tls_and_a_known_cn() {
     assert_errors(&[(
         "member = [1, 2]",
         "certificate = \"alice\"",
-        "client \"alice\", certificate: the cluster does not speak TLS",
+        "client \"alice\", certificate: requires cluster.tls = true",
     )]);
     let secured = BASE.replacen("members = 3", "members = 3\ntls = true", 1);
     let unknown = secured.replacen("member = [1, 2]", "certificate = \"mallory\"", 1);
     assert_eq!(
         validation_error(&unknown),
-        "client \"alice\", certificate: there is none for \"mallory\", only for root, alice, bob, nobody"
+        "client \"alice\", certificate: there is no certificate for \"mallory\"; expected one of root, alice, bob, nobody"
     );
 }

@@ -24,7 +24,7 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0
     {
-        return invalid(field, "a revision is not negative");
+        return invalid(field, "the revision must not be negative");
     }
     if let Op::LeaseGrant { lease: 0, .. }
     | Op::Lock { lease: 0, .. }
@@ -33,7 +33,7 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     | Op::Proclaim { lease: 0, .. }
     | Op::Resign { lease: 0, .. } = op
     {
-        return invalid(format!("{field}, lease"), "any number but 0");
+        return invalid(format!("{field}, lease"), "must not be 0");
     }
     if let Op::Watch { .. } | Op::WatchWith { .. } = op {
         return check_watch(field, op);
@@ -47,27 +47,27 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
         return Ok(());
     };
     if depth > TXN_DEPTH_MAX {
-        let problem = format!("transactions nest at most {TXN_DEPTH_MAX} deep");
+        let problem = format!("transactions must not nest more than {TXN_DEPTH_MAX} deep");
         return invalid(field, problem);
     }
     if compare.len() > TXN_OPS_MAX {
-        let problem = format!("at most {TXN_OPS_MAX} comparisons");
+        let problem = format!("must have at most {TXN_OPS_MAX} comparisons");
         return invalid(format!("{field}, compare"), problem);
     }
     for (name, branch) in [("success", success), ("failure", failure)] {
         let branch_field = format!("{field}, {name}");
         if branch.len() > TXN_OPS_MAX {
-            let problem = format!("at most {TXN_OPS_MAX} operations in a branch");
+            let problem = format!("a branch must have at most {TXN_OPS_MAX} operations");
             return invalid(branch_field, problem);
         }
         for op in branch {
             if let Op::Get { in_parts: true, .. } = op {
-                return invalid(branch_field, "a transaction has one answer, without parts");
+                return invalid(branch_field, "in_parts cannot be used inside a transaction");
             }
             if !op.is_data() {
                 return invalid(
                     branch_field,
-                    "a transaction holds put, get, delete and txn only",
+                    "a transaction can contain only put, get, delete and txn",
                 );
             }
             check(field, op, depth + 1)?;
@@ -96,17 +96,17 @@ fn check_watch(field: &str, op: &Op) -> CheckResult {
     if key.is_empty() || Span::new(key, range_end).is_empty() {
         return invalid(
             format!("{field}, key"),
-            "a watch needs a range that holds keys",
+            "a watch needs a key or a non-empty range",
         );
     }
     if *start_revision < 0 {
         return invalid(
             format!("{field}, start_revision"),
-            "a revision is not negative",
+            "the revision must not be negative",
         );
     }
     if !(1..=WATCH_MS_MAX).contains(for_ms) {
-        let problem = format!("1 to {WATCH_MS_MAX}, not {for_ms}");
+        let problem = format!("must be 1 to {WATCH_MS_MAX}, not {for_ms}");
         return invalid(format!("{field}, for_ms"), problem);
     }
     Ok(())

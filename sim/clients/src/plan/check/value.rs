@@ -30,7 +30,10 @@ pub(super) fn name(field: &str, text: &str) -> CheckResult {
     if text.is_empty() || text.len() > NAME_BYTES_MAX {
         return invalid(
             field,
-            format!("1 to {NAME_BYTES_MAX} bytes, not {}", text.len()),
+            format!(
+                "must be 1 to {NAME_BYTES_MAX} bytes long, not {}",
+                text.len()
+            ),
         );
     }
     Ok(())
@@ -38,7 +41,7 @@ pub(super) fn name(field: &str, text: &str) -> CheckResult {
 
 pub(super) fn time(field: &str, ms: u64) -> CheckResult {
     if ms == 0 || ms > TIME_MS_MAX {
-        return invalid(field, format!("1 to {TIME_MS_MAX} ms, not {ms}"));
+        return invalid(field, format!("must be 1 to {TIME_MS_MAX} ms, not {ms}"));
     }
     Ok(())
 }
@@ -47,13 +50,16 @@ pub(super) fn span(field: &str, span: Span) -> CheckResult {
     if span.low > span.high {
         return invalid(
             field,
-            format!("[{}, {}] has its lowest number last", span.low, span.high),
+            format!(
+                "the lower bound must come first in [{}, {}]",
+                span.low, span.high
+            ),
         );
     }
     if span.high > TIME_MS_MAX {
         return invalid(
             field,
-            format!("at most {TIME_MS_MAX} ms, not {}", span.high),
+            format!("must be at most {TIME_MS_MAX} ms, not {}", span.high),
         );
     }
     Ok(())
@@ -62,7 +68,7 @@ pub(super) fn span(field: &str, span: Span) -> CheckResult {
 pub(super) fn latency(field: &str, ms: Span) -> CheckResult {
     span(field, ms)?;
     if ms.high == 0 || ms.high > 60_000 {
-        return invalid(field, format!("1 to 60000 ms, not {}", ms.high));
+        return invalid(field, format!("must be 1 to 60000 ms, not {}", ms.high));
     }
     Ok(())
 }
@@ -71,6 +77,6 @@ pub(super) fn rate(field: &str, share: f64, max: f64) -> CheckResult {
     if (0.0..=max).contains(&share) {
         Ok(())
     } else {
-        invalid(field, format!("0 to {max}, not {share}"))
+        invalid(field, format!("must be 0 to {max}, not {share}"))
     }
 }

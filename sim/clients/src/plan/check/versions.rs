@@ -14,7 +14,10 @@ impl Plan {
         let field = "cluster.versions";
         if versions.len() as u64 > self.cluster.members {
             let (listed, members) = (versions.len(), self.cluster.members);
-            return invalid(field, format!("{listed} versions for {members} members"));
+            return invalid(
+                field,
+                format!("lists {listed} versions, but there are only {members} members"),
+            );
         }
         versions
             .iter()
@@ -41,5 +44,5 @@ fn check_version(field: &str, text: &str) -> CheckResult {
         return Ok(());
     }
     let names = KNOWN_VERSIONS.map(|version| version.to_string()).join(", ");
-    invalid(field, format!("members can have {names}, not \"{text}\""))
+    invalid(field, format!("must be one of {names}, not \"{text}\""))
 }

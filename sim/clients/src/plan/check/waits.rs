@@ -20,7 +20,9 @@ impl Plan {
         match advance(&mut remaining, &mut done) {
             Some((field, label)) => invalid(
                 field,
-                format!("\"{label}\" never comes: steps wait for each other and none can go on"),
+                format!(
+                    "\"{label}\" is never reached, because steps wait for each other (deadlock)"
+                ),
             ),
             None => Ok(()),
         }

@@ -49,7 +49,7 @@ pub(crate) fn wrong_decision(
         }
         (Err(Refusal::InvalidToken), Ok(())) => {
             let reason = match call.token {
-                Some(login) => (format!("the token of login {login} was good"), vec![login]),
+                Some(login) => (format!("the token of login {login} was valid"), vec![login]),
                 None => ("no token was presented".to_owned(), Vec::new()),
             };
             ("P7", reason)
@@ -116,7 +116,7 @@ pub(crate) fn outdated_read(
         }
         _ => {
             let unseen = describe::call_with_outcome(pass.evidence.run.call(late.unseen));
-            let reason = format!("{unseen} stands at index {low}");
+            let reason = format!("{unseen} had already completed at index {low}");
             ("LIN", (reason, vec![late.unseen]))
         }
     };
@@ -160,7 +160,7 @@ fn wrongly_allowed(
     let was_known = revocation.is_none_or(|revocation| had_applied(pass, call, revocation.index));
     if !was_granted && was_known && required_access::is_missing_at_boundary(accounts, user, op) {
         let grants = reasons::describe_grants(pass, user);
-        let text = format!("{user} may only {grants}, which does not cover that");
+        let text = format!("{user} may only {grants}, which does not cover the range");
         return (
             "P14",
             (text, revocation.map(|t| t.call).into_iter().collect()),
@@ -199,7 +199,7 @@ fn wrongly_refused(
         && required_access::is_covered_at_boundary(pass.model.accounts(), user, call.op)
     {
         let grants = reasons::describe_grants(pass, user);
-        let text = format!("{user} may {grants}, which covers that");
+        let text = format!("{user} may {grants}, which covers the range");
         return (
             "P14",
             (text, last_grant.map(|g| g.call).into_iter().collect()),
@@ -245,7 +245,8 @@ fn other_wrong_decision(
         _ => false,
     };
     if protects && affects_root(call.op) {
-        let text = format!("{should}: while auth is on, root must be there and be root");
+        let text =
+            format!("{should}: while auth is enabled, user root must exist and have role root");
         return ("P16", (text, Vec::new()));
     }
     let property = if call.is_serializable() { "P4" } else { "P1" };

@@ -28,24 +28,23 @@ pub(crate) fn invalid_token(
     let (Some(token), Op::Login { user, password }) =
         (pass.model.token(login), pass.evidence.run.call(login).op)
     else {
-        return (format!("login {login} had given no token"), vec![login]);
+        return (format!("login {login} had issued no token"), vec![login]);
     };
     let since = pass.evidence.bounds.window(login).low;
     let window = since..=token.index;
     let last = pass.model.passwords().last_with(user, password, window);
     let ended = last.and_then(|last| pass.first_epoch_change(user, last, index));
     if let Some((why, call)) = expired_or_evicted(pass, login) {
-        let text = format!("its token is that of login {login}, which {why}");
+        let text = format!("its token (from login {login}) {why}");
         return (text, std::iter::once(login).chain(call).collect());
     }
-    let presented = format!(
-        "its token is that of login {login}, which presented {user}'s password `{password}`"
-    );
+    let presented =
+        format!("its token came from login {login} with {user}'s password `{password}`");
     match ended {
         Some(ended) => {
             let by = describe::call_with_outcome(pass.evidence.run.call(ended.call));
             let text = format!(
-                "{presented}, and that token ended when {by} took effect at index {}",
+                "{presented}, and {by} invalidated it at index {}",
                 ended.index
             );
             (text, vec![login, ended.call])
@@ -59,10 +58,10 @@ fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
     if signed.forged {
-        let text = format!("its token, that of call {login}, was signed with a foreign key");
+        let text = format!("its JWT (from call {login}) was signed with an untrusted key");
         return (text, vec![login]);
     }
-    let text = format!("its token, that of call {login}, claims auth revision {claim}");
+    let text = format!("its JWT (from call {login}) claims auth revision {claim}");
     let revision_at = |change: &AuthChange| {
         let entry = pass.evidence.log.entry(change.index);
         entry.map_or(0, |entry| entry.applied.auth_revision)
@@ -75,11 +74,11 @@ fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason
     match ended {
         Some(ended) => {
             let by = describe::call_with_outcome(pass.evidence.run.call(ended.call));
-            let text = format!("{text}, and {by} had ended that at index {}", ended.index);
+            let text = format!("{text}, and {by} invalidated it at index {}", ended.index);
             (text, vec![login, ended.call])
         }
         None => (
-            format!("{text}, which was nothing of {user}'s there"),
+            format!("{text}, which was not valid for {user} at that index"),
             vec![login],
         ),
     }
@@ -100,7 +99,7 @@ fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Opti
         }
         InvalidationCause::Evicted(other) => {
             let later = describe::call(pass.evidence.run.call(other));
-            let text = format!("had made room for {later} at index {}", end.index);
+            let text = format!("had been evicted by {later} at index {}", end.index);
             Some((text, Some(other)))
         }
         InvalidationCause::EpochChanged => None,
@@ -116,10 +115,10 @@ pub(crate) fn role_lost_by_deletion(
 ) -> ViolationReason {
     let by = describe::call_with_outcome(pass.evidence.run.call(deleted.call));
     let index = deleted.index;
-    let mut text = format!("{user} had lost that when {by} took effect at index {index}");
+    let mut text = format!("{user} had lost the role when {by} took effect at index {index}");
     if let Some(recreated) = recreated {
         let creation = describe::call(pass.evidence.run.call(recreated.call));
-        text = format!("{text}, and {creation} brings nothing back");
+        text = format!("{text}, and {creation} does not restore it");
     }
     let calls = [Some(deleted), recreated].into_iter().flatten();
     (text, calls.map(|change| change.call).collect())
@@ -144,7 +143,7 @@ pub(crate) fn no_permission(
                 format!("{subject} had no permission after {by} took effect at index {index}");
             (text, vec![revocation.call])
         }
-        None => (format!("{subject} had no permission for that"), Vec::new()),
+        None => (format!("{subject} had no permission"), Vec::new()),
     }
 }
 
@@ -158,11 +157,11 @@ pub(crate) fn has_permission(
         Some(grant) => {
             let by = describe::call_with_outcome(pass.evidence.run.call(grant.call));
             let index = grant.index;
-            let text = format!("{user} had the right since {by} took effect at index {index}");
+            let text = format!("{user} had permission since {by} took effect at index {index}");
             (text, vec![grant.call])
         }
-        None if user.is_empty() => ("that needs no right".to_owned(), Vec::new()),
-        None => (format!("{user} had the right to that"), Vec::new()),
+        None if user.is_empty() => ("the call needs no permission".to_owned(), Vec::new()),
+        None => (format!("{user} had permission"), Vec::new()),
     }
 }
 
@@ -179,7 +178,8 @@ pub(crate) fn revision_not_stale(
     let (claim, login) = (signed.revision, signed.call);
     let now = pass.model.accounts().revision();
     let text = format!(
-        "its token, that of call {login}, claims auth revision {claim}, and {now} was the newest: that is no reason here"
+        "its JWT (from call {login}) claims auth revision {claim} and the current one is {now}, which does not \
+         justify that error"
     );
     (text, vec![login])
 }
@@ -198,11 +198,11 @@ fn unrelated_auth_change(
         .rev()
         .find(|change| change.index <= index);
     let Some(last) = before else {
-        return ("nothing had changed".to_owned(), Vec::new());
+        return ("auth had not changed".to_owned(), Vec::new());
     };
     let by = describe::call(pass.evidence.run.call(last.call));
     let text = format!(
-        "{by} at index {} was the last change of auth, and none is a reason to refuse {user} as old",
+        "no auth change justifies that error for {user}; the last one was {by} at index {}",
         last.index
     );
     (text, vec![last.call])

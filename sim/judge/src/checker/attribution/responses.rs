@@ -25,7 +25,7 @@ pub(crate) fn compare(
         }
         (Outcome::Ok(actual), Ok(model_reply)) => {
             let problem = format!(
-                "was answered with {}; at index {index} that is {}",
+                "returned {}, but at index {index} the model returns {}",
                 words::reply(actual),
                 words::reply(model_reply)
             );
@@ -39,7 +39,7 @@ pub(crate) fn compare(
             let why = refusal.text();
             (
                 "P1",
-                format!("was told that it is done, but was refused at index {index} (`{why}`)"),
+                format!("returned success, but was refused at index {index} (`{why}`)"),
             )
         }
         (Outcome::Refused { message, .. }, Ok(_))
@@ -61,7 +61,7 @@ pub(crate) fn compare(
             let (actual, why) = (message.escape_debug(), refusal.text());
             (
                 "P1",
-                format!("was refused at index {index} with `{why}`, but was told `{actual}`"),
+                format!("was refused at index {index} with `{why}`, but returned `{actual}`"),
             )
         }
         (Outcome::Unknown { .. }, _) => return None,

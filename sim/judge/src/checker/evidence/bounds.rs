@@ -147,8 +147,7 @@ impl RealTimeBounds {
             .entry(position.index)
             .map_or(0, |entry| entry.first_applied.event);
         let sentence = format!(
-            "{} took effect at index {}, although call {unseen}, which stands at index {}, had been answered before \
-             it was sent",
+            "{} took effect at index {}, but call {unseen} at index {} had returned before it was sent",
             describe::call(call),
             position.index,
             seen.index,

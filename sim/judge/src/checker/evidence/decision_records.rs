@@ -15,7 +15,7 @@ pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut Find
     for call in run.calls.values() {
         if call.decisions > DECISIONS_MAX {
             let sentence = format!(
-                "{} was decided {} times in a view of n{}, which goes on looking for another answer",
+                "{} was evaluated {} times on n{}, which keeps retrying it",
                 describe::call(call),
                 call.decisions,
                 call.member
@@ -58,7 +58,7 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut Finding
         }
         None => {
             let sentence = format!(
-                "nothing in the history says where {} was decided",
+                "the history does not record where {} was decided",
                 describe::call(call)
             );
             findings.undecided(end.event, sentence, calls);

@@ -69,7 +69,7 @@ pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
     let end = match ended.returned {
         Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
         Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
-        Some((at, Outcome::Unknown { .. })) => format!(", given up at {}", time(at)),
+        Some((at, Outcome::Unknown { .. })) => format!(", outcome unknown at {}", time(at)),
         None => ", never answered".to_owned(),
     };
     let text = call(ended);

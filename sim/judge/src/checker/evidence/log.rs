@@ -190,7 +190,7 @@ impl<'h> AgreedLog<'h> {
                 "call {call} is applied at index {index} before it is proposed"
             )),
             Some((call, _)) if !has_kind(run.call(*call).op, kind) => Some(format!(
-                "the entry at index {index} says `{kind}`, but is for {}",
+                "the entry at index {index} has kind `{kind}`, but belongs to {}",
                 describe::call(run.call(*call))
             )),
             Some(_) => None,
@@ -210,15 +210,16 @@ impl<'h> AgreedLog<'h> {
         for (index, entry) in self.entries.iter() {
             if entry.applied.term < last_term {
                 let term = entry.applied.term;
-                let problem =
-                    format!("index {index} is of term {term}, after one of term {last_term}");
+                let problem = format!(
+                    "index {index} has term {term}, but the previous entry has term {last_term}"
+                );
                 findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
             last_term = entry.applied.term;
             let missing = contiguous.saturating_add(1);
             if index > missing {
-                let problem = format!("no member's record of index {missing} is in the history");
+                let problem = format!("no member recorded index {missing}");
                 findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
@@ -269,9 +270,7 @@ impl MemberProgress {
             return;
         }
         let sentence = if *index > last {
-            format!(
-                "n{member} went on to index {index} from index {last} and left out what is between"
-            )
+            format!("n{member} skipped entries between index {last} and index {index}")
         } else {
             format!("n{member} applied index {index} again after index {last}, without a restart")
         };

@@ -55,7 +55,7 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findi
         {
             let one = entry.applied.member;
             let sentence = format!(
-                "n{member} is at index {index} with another running hash than n{one} had when it applied that index"
+                "n{member}'s log digest at index {index} differs from the one that n{one} had when it applied that index"
             );
             findings.violation(event, "P9", &sentence, Vec::new());
         }

@@ -16,7 +16,7 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findi
                 equal: false,
             } => {
                 let sentence = format!(
-                    "what n{member} derives from its stored state at index {index} is not what a start would derive from it"
+                    "n{member}'s derived data at index {index} differs from what a restart would rebuild from its store"
                 );
                 findings.violation(event, "P10", &sentence, Vec::new());
             }
@@ -34,7 +34,7 @@ fn check_installed(
     let Installed { member, index, .. } = installed;
     let Some(entry) = log.entry(*index) else {
         let problem = format!(
-            "n{member} installed a snapshot of index {index}, and no member's record of that index is in the history"
+            "n{member} installed a snapshot of index {index}, but no member recorded that index"
         );
         findings.undecided(event, problem, Vec::new());
         return;

@@ -106,17 +106,17 @@ impl QueueChecker {
                     "its user had lost the permission before its turn came".to_owned()
                 }
                 (_, Some((name, _))) => match keys.holder(name) {
-                    Some(holder) => format!("{} had the turn", holder.key),
-                    None => "nobody had the turn".to_owned(),
+                    Some(holder) => format!("{} was first in the queue", holder.key),
+                    None => "the queue was empty".to_owned(),
                 },
-                (Op::Proclaim { .. }, _) => "its key was not the one that was elected".to_owned(),
-                _ => "its key was there all the time".to_owned(),
+                (Op::Proclaim { .. }, _) => "its key was not the elected one".to_owned(),
+                _ => "its key existed throughout the call".to_owned(),
             };
             let answered = match is_rejected_proclaim(call.op, outcome) {
                 true => {
-                    format!("answered \"{NOT_LEADER}\", but its key was the one that was elected")
+                    format!("answered \"{NOT_LEADER}\", but its key was the elected one")
                 }
-                false => format!("answered as done, but {why}"),
+                false => format!("answered with success, but {why}"),
             };
             let sentence = format!(
                 "{} was {answered}",
@@ -142,7 +142,7 @@ impl QueueChecker {
             let call = run.call(*number);
             if let Some((end, _)) = call.returned.filter(|_| is_key_leaked(pass, call)) {
                 let sentence = format!(
-                    "{} was given up at {}, and its key is still in the queue {} later",
+                    "{} ended without success at {}, but its key was still in the queue {} later",
                     describe::call(call),
                     describe::time(end),
                     crate::words::seconds(SLACK_US)

@@ -68,11 +68,11 @@ fn compact(
     let expected = pass.model.check(&op);
     if expected != reported {
         let words = |decision: Result<(), Refusal>| match decision {
-            Ok(()) => "carried out".to_owned(),
+            Ok(()) => "accepted".to_owned(),
             Err(refusal) => format!("refused with `{}`", refusal.text()),
         };
         let sentence = format!(
-            "the cluster's own compaction below revision {revision} at index {index} was {}, but it should have been {}",
+            "the automatic compaction to revision {revision} at index {index} was {}, but should have been {}",
             words(reported),
             words(expected)
         );

@@ -27,7 +27,7 @@ pub(super) fn apply_login(
     let decision = entry.applied.decision.as_str();
     let enabled = pass.model.accounts().is_enabled();
     let violation = match decision {
-        "ok" if !enabled => Some(("P5", "gave a token while auth was off".to_owned())),
+        "ok" if !enabled => Some(("P5", "issued a token while auth was disabled".to_owned())),
         "ok" if pass.evidence.history.header.signed.is_some() => {
             check_jwt_login(pass, call, index, window, (user, password))
         }
@@ -35,7 +35,7 @@ pub(super) fn apply_login(
             let most = pass.evidence.token_rules().total_max;
             Some((
                 "P1",
-                format!("gave a token, although there were {most} already"),
+                format!("issued a token, although the limit of {most} was reached"),
             ))
         }
         "ok" => {
@@ -48,12 +48,12 @@ pub(super) fn apply_login(
             Some(Refusal::NotEnabled) if !enabled => None,
             Some(Refusal::NotEnabled) => Some((
                 "P5",
-                "was refused as if auth were off, but it was on".to_owned(),
+                "was refused as if auth were disabled, but it was enabled".to_owned(),
             )),
             Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
                 "P1",
-                "was refused for too many tokens, although there was room".to_owned(),
+                "was refused for too many tokens, although the limit was not reached".to_owned(),
             )),
             Some(Refusal::AuthFailed) => {
                 check_rejected_password(pass, user, password, index, window)
@@ -85,7 +85,7 @@ pub(super) fn apply_login(
 
 fn wrong_password(user: &str, password: &str) -> LoginViolation {
     let problem = format!(
-        "gave a token for password `{password}`, which was not {user}'s at any moment of the call"
+        "issued a token for password `{password}`, which was not {user}'s at any time during the call"
     );
     ("P5", problem)
 }
@@ -111,7 +111,7 @@ fn check_jwt_login(
     }
     let (named, claimed) = (&signed.user, signed.revision);
     let problem = format!(
-        "gave a token that names {named} and claims auth revision {claimed}, where the auth revision was {now}"
+        "issued a JWT for {named} with auth revision {claimed}, but the auth revision was {now}"
     );
     Some(("P6", problem))
 }
@@ -125,7 +125,7 @@ fn check_retry(
 ) -> Option<LoginViolation> {
     let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
-        let problem = format!("had to start over, although {user}'s epoch had not moved");
+        let problem = format!("was retried, although {user}'s epoch had not changed");
         ("P17", problem)
     })
 }
@@ -142,7 +142,7 @@ fn check_rejected_password(
         || pass.first_epoch_change(user, window.low, index).is_some();
     (!was_wrong).then(|| {
         let problem =
-            format!("was refused, although `{password}` was {user}'s password all the time");
+            format!("was refused, but `{password}` was {user}'s password throughout the call");
         ("P5", problem)
     })
 }
@@ -155,7 +155,7 @@ fn compare_answer(findings: &mut Findings, entry: &AgreedEntry<'_>, call: &Clien
         return;
     }
     let sentence = format!(
-        "{} was refused (`{}`), although it has a token since index {}",
+        "{} was refused (`{}`), but its token was issued at index {}",
         describe::call(call),
         message.escape_debug(),
         entry.applied.index

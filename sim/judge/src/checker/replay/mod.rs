@@ -102,7 +102,7 @@ impl<'e> LogReplayer<'_, 'e> {
         }
         let index = entry.applied.index;
         let sentence =
-            format!("the entry at index {index} names {user}, but no token came with it");
+            format!("the entry at index {index} names {user}, but no token was presented");
         let calls = entry.call.into_iter().collect();
         self.findings
             .violation(entry.first_applied.event, "P8", &sentence, calls);
@@ -195,7 +195,7 @@ impl<'e> LogReplayer<'_, 'e> {
             return Ok(());
         }
         let sentence = format!(
-            "after {} at index {}, auth was on and nobody could administer: there was no user root with the role root",
+            "after {} at index {}, auth was enabled but there was no user root with role root",
             describe::call(call),
             entry.applied.index
         );
@@ -228,7 +228,7 @@ impl<'e> LogReplayer<'_, 'e> {
                 if named.is_empty() && self.may_ignore_token(call, login, issued) {
                     return Ok(Caller::Anonymous);
                 }
-                let named = if named.is_empty() { "nobody" } else { named };
+                let named = if named.is_empty() { "no user" } else { named };
                 if call.token.is_none() {
                     format!("names {named}, but its client's certificate is {user}'s")
                 } else {

@@ -47,10 +47,7 @@ pub(super) fn compare(
     };
     let index = applied.index;
     let call = entry.call.map(|call| pass.evidence.run.call(call));
-    let after = call.map_or_else(
-        || "an entry of the cluster's own".to_owned(),
-        describe::call,
-    );
+    let after = call.map_or_else(|| "an internal entry".to_owned(), describe::call);
     let sentence = format!(
         "after {after} at index {index}, {field} was {reported} and should have been {expected}"
     );

@@ -24,7 +24,7 @@ pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
     let Some(retention) = pass.evidence.history.header.retention else {
         let mut known = accepted_entries(pass);
         if let Some(entry) = known.find(|entry| is_auto_compaction(entry)) {
-            findings.record(too_early(entry, "the cluster was to keep everything"));
+            findings.record(too_early(entry, "automatic compaction is disabled"));
         }
         return;
     };
@@ -53,7 +53,7 @@ fn too_early(entry: &AgreedEntry<'_>, why: &str) -> PropertyViolation {
         event: entry.first_applied.event,
         property: "P17",
         sentence: format!(
-            "the cluster itself compacted below revision {} at index {}, although {why}",
+            "the cluster automatically compacted to revision {} at index {}, although {why}",
             entry.applied.compacted, entry.applied.index
         ),
         calls: Vec::new(),
@@ -123,7 +123,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 let (least_us, _) = drift_bounds(u128::from(ms) * 1000, self.rules());
                 (kept_us.saturating_add(ROUNDING_US) < least_us).then(|| {
                     let why = format!(
-                        "what came before it had been the newest state until {} ms ago, and {ms} ms are to be kept",
+                        "the previous revision was still current {} ms earlier and the retention is {ms} ms",
                         kept_us / 1000
                     );
                     too_early(entry, &why)
@@ -133,7 +133,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 let newest = entry.applied.kv_revision;
                 let kept = newest.saturating_sub(*oldest);
                 (kept < saturating_i64(count)).then(|| {
-                    let why = format!("the newest one was {newest}, and {count} more are to be kept");
+                    let why = format!("the current revision was {newest} and the retention is {count} revisions");
                     too_early(entry, &why)
                 })
             }
@@ -184,8 +184,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 Retention::Revisions(count) => format!("{count} revisions"),
             };
             let sentence = format!(
-                "nothing had been compacted up to revision {due} at {}, although revision {revision} had been written at \
-                 {}, {kept} are to be kept and nothing had disturbed the cluster for {} ms",
+                "the cluster had not compacted up to revision {due} at {}, although revision {revision} was \
+                 written at {}, the retention is {kept} and the cluster was stable for {} ms",
                 describe::time(detected_at),
                 describe::time(entry.first_applied),
                 length_us / 1000

@@ -133,7 +133,7 @@ fn token_may_be_rejected_only_if_it_can_have_expired_or_been_evicted() {
     assert_eq!(
         verdict_of(&history).kind,
         VerdictKind::Violation,
-        "it is alone"
+        "no other token can have evicted it"
     );
 }
 

@@ -154,7 +154,7 @@ fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
         &script.history(),
         "P3",
         &[call, grant],
-        &["alice had the right since"],
+        &["alice had permission since"],
     );
 }
 
@@ -170,10 +170,7 @@ fn stale_revision_error_for_another_users_change_violates_p18() {
         let unrelated_change = script.execute("root", 1, Some(root), user_add("bob", "b"));
         let answer = script.commit_as(request, stamp, Err(Refusal::OldRevision));
         script.respond(call, answer);
-        let words = [
-            "revision of auth store is old",
-            "was the last change of auth",
-        ];
+        let words = ["revision of auth store is old", "no auth change justifies"];
         assert_violates(&script.history(), "P18", &[call, unrelated_change], &words);
     }
 }
@@ -231,7 +228,7 @@ fn rejected_write_must_not_return_success() {
         &script.history(),
         "P1",
         &[call],
-        &["was told that it is done, but was refused"],
+        &["returned success, but was refused"],
     );
 }
 
@@ -304,7 +301,7 @@ fn concurrent_writes_may_commit_in_any_order_that_matches_their_responses() {
         &history,
         "LIN",
         &[quick],
-        &["revision 3", "at index 2 that is"],
+        &["revision 3", "at index 2 the model returns"],
     );
 }
 
@@ -334,7 +331,7 @@ fn log_order_must_respect_real_time_order() {
         &script.history(),
         "LIN",
         &[second, first],
-        &["had been answered before it was sent"],
+        &["had returned before it was sent"],
     );
 }
 
@@ -393,7 +390,7 @@ fn wrong_response_content_violates_linearizability() {
                 corrupt(reply);
             }
         }
-        assert_violates(&history, "LIN", &[call], &["was answered with"]);
+        assert_violates(&history, "LIN", &[call], &["the model returns"]);
     }
 }
 

@@ -174,7 +174,7 @@ fn member_must_not_skip_or_repeat_an_index_without_a_restart() {
         &history,
         "P11",
         &[],
-        &["n2 went on to index 2 from index 0"],
+        &["n2 skipped entries between index 0 and index 2"],
     );
 
     let mut script = HistoryScript::new();

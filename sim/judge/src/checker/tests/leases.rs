@@ -144,11 +144,11 @@ fn lease_must_expire_neither_before_its_ttl_nor_long_after() {
         assert_passes(&history_after_renewal(ms, true, false).0);
     }
     let (early, grant) = history_after_renewal(TTL_MS - 100, true, false);
-    let words = ["lease-grant 7", "was ended for its age", "granted for 5 s"];
+    let words = ["lease-grant 7", "after its last renewal", "its TTL is 5 s"];
     assert_violates(&early, "P17", &[grant], &words);
     for ends in [true, false] {
         let (late, grant) = history_after_renewal(TTL_MS + 2500, ends, false);
-        assert_violates(&late, "P17", &[grant], &["lease-grant 7", "still there"]);
+        assert_violates(&late, "P17", &[grant], &["lease-grant 7", "still existed"]);
         // The next leader restarts the lease's timer.
         assert_passes(&history_after_renewal(TTL_MS + 2500, ends, true).0);
     }

@@ -32,7 +32,7 @@ fn write_with_a_token_for_the_old_password_violates_p6() {
     let words = [
         &format!("call {put} (mallory put /app/x on n2 at "),
         "was allowed at index",
-        &format!("its token is that of login {login}, which presented alice's password `old`"),
+        &format!("its token came from login {login} with alice's password `old`"),
         &format!("call {change} (root change-password alice on n1 at "),
         "acknowledged at",
         "[P6]",
@@ -83,7 +83,7 @@ fn login_retried_for_another_users_change_violates_p17() {
     let request = script.propose(login);
     let answer = script.commit_as(request, 0, Ok(Reply::default()));
     script.respond(login, answer);
-    assert_violates(&script.history(), "P17", &[login], &["had to start over"]);
+    assert_violates(&script.history(), "P17", &[login], &["was retried"]);
 }
 
 #[test]
@@ -110,8 +110,8 @@ fn lagging_member_must_not_reject_the_new_password() {
     script.respond(login, Err(Refusal::AuthFailed));
     script.catch_up(3);
     let words = [
-        "was refused as wrong",
-        "`new` was alice's password from before",
+        "was refused, but",
+        "`new` was alice's password throughout the call",
     ];
     assert_violates(&script.history(), "P5", &[login], &words);
 }
@@ -137,7 +137,12 @@ fn not_enabled_error_is_allowed_only_while_auth_is_disabled() {
     let (mut script, _) = HistoryScript::with_auth();
     let late = script.invoke("alice", 1, None, login("alice", "old"));
     script.respond(late, Err(Refusal::NotEnabled));
-    assert_violates(&script.history(), "P5", &[late], &["as if auth were off"]);
+    assert_violates(
+        &script.history(),
+        "P5",
+        &[late],
+        &["as if auth were disabled"],
+    );
 }
 
 #[test]
@@ -178,7 +183,7 @@ fn valid_token_rejected_as_invalid_violates_p7() {
     let login = script.log_in("alice", 1, "alice", "old");
     let op = put("/app/x", "1");
     let call = script.force_deny("alice", Some(login), op, Refusal::InvalidToken);
-    assert_violates(&script.history(), "P7", &[call, login], &["was good"]);
+    assert_violates(&script.history(), "P7", &[call, login], &["was valid"]);
 
     // The token is rejected without an entry on a lagging member, with and without a reported view.
     for is_served in [false, true] {
@@ -192,7 +197,12 @@ fn valid_token_rejected_as_invalid_violates_p7() {
         }
         script.respond(call, Err(Refusal::InvalidToken));
         script.catch_up(3);
-        assert_violates(&script.history(), "P7", &[call], &["was good all the time"]);
+        assert_violates(
+            &script.history(),
+            "P7",
+            &[call],
+            &["was valid throughout the call"],
+        );
     }
 }
 
@@ -287,7 +297,7 @@ fn rejected_login_must_not_issue_a_token() {
         &script.history(),
         "P1",
         &[call],
-        &["although it has a token"],
+        &["but its token was issued"],
     );
 }
 

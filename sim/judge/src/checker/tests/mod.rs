@@ -47,7 +47,7 @@ fn assert_violates(history: &History, property: &str, calls: &[u64], words: &[&s
     assert_eq!(
         verdict_of(history),
         verdict,
-        "the same history, the same verdict"
+        "the verdict must be deterministic"
     );
 }
 

@@ -17,14 +17,14 @@ const CALLS_MAX: u64 = 2000;
 type Mutation = fn(&mut TestRng, &mut History) -> bool;
 
 const MUTATIONS: [(&str, Mutation); 8] = [
-    ("another value", change_value),
-    ("another revision", change_revision),
-    ("a dropped expiry", drop_expiry),
-    ("a dead token that works", accept_invalid_token),
-    ("exchanged tokens", exchange_tokens),
-    ("another local answer", change_serializable_read),
-    ("a refused local read", deny_serializable_read),
-    ("an expiry too early", expire_early),
+    ("changed value", change_value),
+    ("changed revision", change_revision),
+    ("dropped expiry", drop_expiry),
+    ("accepted invalid token", accept_invalid_token),
+    ("swapped tokens", exchange_tokens),
+    ("changed serializable read", change_serializable_read),
+    ("denied serializable read", deny_serializable_read),
+    ("early expiry", expire_early),
 ];
 
 #[test]

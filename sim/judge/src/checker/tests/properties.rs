@@ -54,7 +54,7 @@ fn call_wrongly_allowed_at_a_range_boundary_violates_p14() {
     for (grants, op) in edges {
         let (mut script, alice, _) = script_with_grants(grants);
         let call = script.force_allow("alice", 2, Some(alice), op);
-        let words = ["alice may only readwrite /app/", "does not cover that"];
+        let words = ["alice may only readwrite /app/", "does not cover the range"];
         assert_violates(&script.history(), "P14", &[call, AUTH_ENABLE_CALL], &words);
     }
     // A key far from every boundary is not a range error.
@@ -98,7 +98,12 @@ fn call_wrongly_denied_at_a_range_boundary_violates_p14() {
         let (mut script, alice, grant_calls) = script_with_grants(grants);
         let call = script.force_deny("alice", Some(alice), op, Refusal::PermissionDenied);
         let calls = [call, *grant_calls.last().unwrap()];
-        assert_violates(&script.history(), "P14", &calls, &["which covers that"]);
+        assert_violates(
+            &script.history(),
+            "P14",
+            &calls,
+            &["which covers the range"],
+        );
     }
     // If the member has not applied the grant, the cause may be lag and not a range error.
     let (mut script, root) = HistoryScript::with_auth();
@@ -111,7 +116,7 @@ fn call_wrongly_denied_at_a_range_boundary_violates_p14() {
         &script.history(),
         "P3",
         &[call, grant_calls],
-        &["had the right"],
+        &["had permission"],
     );
 }
 
@@ -126,7 +131,7 @@ fn recreated_role_is_not_inherited_by_its_former_holders() {
     let op = grant("app", GrantKind::Readwrite, "/app/", "/app0");
     script.execute("root", 1, root, op);
     let call = script.force_allow("alice", 2, Some(alice), write("/app/x"));
-    let words = ["alice had lost that when", "brings nothing back"];
+    let words = ["alice had lost the role when", "does not restore it"];
     assert_violates(
         &script.history(),
         "P15",
@@ -159,12 +164,7 @@ fn deleted_role_is_not_listed_and_can_be_granted_again() {
     let mut reply = script.serve(call, index).unwrap();
     reply.names.push("app".into());
     script.respond(call, Ok(reply));
-    assert_violates(
-        &script.history(),
-        "P15",
-        &[call],
-        &["was answered with app"],
-    );
+    assert_violates(&script.history(), "P15", &[call], &["returned app"]);
 
     let (mut script, root) = HistoryScript::with_auth();
     let root = Some(root);
@@ -199,7 +199,7 @@ fn root_must_exist_with_role_root_while_auth_is_enabled() {
         let revision = script.model().accounts().revision();
         let _ = script.commit_as(request, revision, Ok(Reply::default()));
         script.respond(call, Ok(Reply::default()));
-        assert_violates(&script.history(), "P16", &[call], &["root must be there"]);
+        assert_violates(&script.history(), "P16", &[call], &["user root must exist"]);
     }
     // The call is rejected, but with the wrong error.
     let (mut script, _) = HistoryScript::with_auth();
@@ -210,7 +210,7 @@ fn root_must_exist_with_role_root_while_auth_is_enabled() {
 
     let mut script = HistoryScript::new();
     let call = script.force_allow("root", 1, None, Op::AuthEnable {});
-    assert_violates(&script.history(), "P16", &[call], &["root must be there"]);
+    assert_violates(&script.history(), "P16", &[call], &["user root must exist"]);
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn denying_users_their_own_role_list_violates_p16() {
     let index = script.index();
     let _ = script.serve(call, index);
     script.respond(call, Err(Refusal::PermissionDenied));
-    assert_violates(&script.history(), "P16", &[call], &["had the right"]);
+    assert_violates(&script.history(), "P16", &[call], &["had permission"]);
 }
 
 /// Returns a history in which the given user, or an anonymous caller for an empty name, makes a call without a log
@@ -334,7 +334,7 @@ fn wrong_access_decision_for_a_maintenance_call_is_a_violation() {
             },
             Err(Refusal::PermissionDenied),
             "P16",
-            "alice had the right",
+            "alice had permission",
         ),
     ];
     for (user_name, op, response, property, words) in rows {

@@ -16,7 +16,7 @@ fn linearizable_read_must_not_be_stale() {
     let words = [
         "from the state at index 2",
         "put x on n1",
-        "stands at index 3",
+        "had already completed at index 3",
     ];
     assert_violates(&script.history(), "LIN", &[read, write], &words);
 }
@@ -70,7 +70,7 @@ fn stale_view_must_not_hide_a_grant() {
         &script.history(),
         "P3",
         &[read, grant],
-        &["bob had the right since"],
+        &["bob had permission since"],
     );
 }
 
@@ -136,7 +136,7 @@ fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
         &script.history(),
         "P4",
         &[back],
-        &["had answered from index 3"],
+        &["had already served index 3"],
     );
 
     let mut script = HistoryScript::new();
@@ -149,7 +149,7 @@ fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
         &script.history(),
         "P4",
         &[back],
-        &["had answered from index 3"],
+        &["had already served index 3"],
     );
 }
 
@@ -172,7 +172,7 @@ fn reads_in_flight_during_a_restart_must_be_monotonic() {
         &script.history(),
         "P4",
         &[call],
-        &["had answered from index 3"],
+        &["had already served index 3"],
     );
     // The response is in flight when its member restarts.
     let mut script = twice_written();
@@ -185,7 +185,7 @@ fn reads_in_flight_during_a_restart_must_be_monotonic() {
         &script.history(),
         "P4",
         &[back],
-        &["had answered from index 3"],
+        &["had already served index 3"],
     );
 }
 
@@ -214,7 +214,7 @@ fn read_with_wrong_content_violates_linearizability() {
         ..Reply::default()
     };
     script.respond(call, Ok(reply));
-    let words = ["was answered with revision 2", "x=1 of revision 2, count 1"];
+    let words = ["returned revision 2", "x=1 of revision 2, count 1"];
     assert_violates(&script.history(), "LIN", &[call], &words);
 }
 
@@ -283,7 +283,7 @@ fn response_without_an_entry_or_a_view_is_undecided() {
         ..Reply::default()
     };
     script.respond(call, Ok(reply));
-    assert_undecided(&script.history(), "nothing in the history says where");
+    assert_undecided(&script.history(), "the history does not record where");
 }
 
 #[test]

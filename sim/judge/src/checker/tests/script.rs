@@ -369,7 +369,10 @@ impl HistoryScript {
 
     /// Installs a snapshot of the latest state on a member, skipping the entries in between.
     pub(super) fn install(&mut self, member: u64) {
-        let newest = self.log.last().expect("the leader's entry is always there");
+        let newest = self
+            .log
+            .last()
+            .expect("the log always has the leader's first entry");
         let installed = Installed {
             member,
             index: newest.index,

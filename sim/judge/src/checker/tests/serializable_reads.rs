@@ -17,7 +17,7 @@ fn wrong_reported_index_is_undecided_if_another_index_matches() {
     let answer = script.serve(call, new);
     script.serve(call, old).unwrap(); // The checker uses the last reported view.
     script.respond(call, answer);
-    let words = format!("has the answer of index {new}, which its member may give");
+    let words = format!("matches the state at index {new}, which is allowed");
     assert_undecided(&script.history(), &words);
 }
 
@@ -32,7 +32,7 @@ fn read_below_an_already_served_index_violates_p4() {
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
     let answer = script.serve(call, old);
     script.respond(call, answer);
-    let words = ["had answered from index"];
+    let words = ["had already served index"];
     assert_violates(&script.history(), "P4", &[call], &words);
 }
 
@@ -121,6 +121,6 @@ fn member_must_catch_up_after_the_faults_are_healed() {
     assert_passes(&stale_read_history(9000, true, revoking_op()).0);
     assert_passes(&stale_read_history(11_000, false, revoking_op()).0);
     let (history, call) = stale_read_history(11_000, true, revoking_op());
-    let words = ["although the cluster had been whole for"];
+    let words = ["ms without faults"];
     assert_violates(&history, "P17", &[call], &words);
 }

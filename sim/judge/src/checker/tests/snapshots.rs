@@ -40,7 +40,7 @@ fn member_may_skip_entries_only_by_installing_a_snapshot() {
         &without,
         "P11",
         &[],
-        &["n3 went on to index 4 from index 1"],
+        &["n3 skipped entries between index 1 and index 4"],
     );
 }
 
@@ -80,7 +80,7 @@ fn snapshot_must_advance_the_applied_index() {
 #[test]
 fn snapshot_at_an_unrecorded_index_is_undecided() {
     let history = change(script_with_snapshot().0, |installed| installed.index += 7);
-    assert_undecided(&history, "no member's record of that index");
+    assert_undecided(&history, "no member recorded that index");
 }
 
 #[test]
@@ -114,5 +114,10 @@ fn derived_data_must_equal_what_a_restart_would_rebuild() {
     assert_passes(&script.history());
     let (mut script, _) = script_with_snapshot();
     script.push(compared(false));
-    assert_violates(&script.history(), "P10", &[], &["n3 derives", "index 3"]);
+    assert_violates(
+        &script.history(),
+        "P10",
+        &[],
+        &["n3's derived data", "index 3"],
+    );
 }

@@ -33,7 +33,7 @@ fn read_after_a_restart_must_see_the_members_own_write() {
         &script.history(),
         "P4",
         &[call],
-        &["had answered from index"],
+        &["had already served index"],
     );
 }
 
@@ -121,12 +121,17 @@ fn lag_does_not_justify_an_invalid_token_error_on_a_serializable_read() {
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
     script.respond(call, Err(Refusal::InvalidToken));
-    assert_violates(&script.history(), "P7", &[call], &["was good all the time"]);
+    assert_violates(
+        &script.history(),
+        "P7",
+        &[call],
+        &["was valid throughout the call"],
+    );
 }
 
 #[test]
 fn observer_must_receive_every_leader_in_order() {
-    for (skipped, expected_text) in [(0, None), (1, Some("came next"))] {
+    for (skipped, expected_text) in [(0, None), (1, Some(", expected"))] {
         let (mut script, root) = HistoryScript::with_auth();
         let call = script.invoke(
             "observer",

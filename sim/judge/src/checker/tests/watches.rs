@@ -36,7 +36,10 @@ impl ScriptedWatch {
     fn open(script: &mut HistoryScript, token: Option<u64>, op: Op) -> ScriptedWatch {
         let call = script.invoke("watcher", 2, token, op);
         let index = script.applied(2);
-        let revision = script.serve(call, index).expect("a right").revision;
+        let revision = script
+            .serve(call, index)
+            .expect("the watch is permitted")
+            .revision;
         ScriptedWatch { call, revision }
     }
 
@@ -105,7 +108,7 @@ fn watch_must_end_at_the_revocation_of_its_permission() {
         &script.history(),
         "P13",
         &[watching.call, revocation],
-        &["was told of /app/x=2 of revision 4, but had to end at revision 3"],
+        &["received /app/x=2 of revision 4, but should have ended at revision 3"],
     );
     let (mut script, watching, revocation) = watch_with_revocation();
     watching.end(&mut script, vec![], Some(Refusal::InvalidToken));
@@ -152,7 +155,7 @@ fn watch_cancelled_without_a_reason_violates_p13() {
         &script.history(),
         "P13",
         &[watching.call],
-        &["nothing had taken the right"],
+        &["its permission had not been revoked"],
     );
 }
 
@@ -181,15 +184,15 @@ fn watch_must_receive_every_change_once_and_in_order() {
         (&[0, 1], None),
         (
             &[0, 2],
-            Some("told of /app/x=2 of revision 4 where /app/y=1 of revision 3 came next"),
+            Some("received /app/x=2 of revision 4, expected /app/y=1 of revision 3"),
         ),
         (
             &[0, 0],
-            Some("told of /app/x=1 of revision 2 where /app/y=1 of revision 3 came next"),
+            Some("received /app/x=1 of revision 2, expected /app/y=1 of revision 3"),
         ),
         (
             &[1, 0],
-            Some("told of /app/x=1 of revision 2 after /app/y=1 of revision 3"),
+            Some("received /app/x=1 of revision 2 after /app/y=1 of revision 3"),
         ),
     ];
     for (received, defect) in rows {
@@ -234,7 +237,10 @@ fn connected_watch_must_receive_events_and_cancellation_in_time() {
         let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
         watching.leave(&mut script, vec![]);
         if is_late {
-            let words = ["was never told of /app/x=1 of revision 2", "n2 knew that"];
+            let words = [
+                "never received /app/x=1 of revision 2",
+                "n2 had applied that",
+            ];
             assert_violates(&script.history(), "P11", &[watching.call], &words);
         } else {
             assert_passes(&script.history());
@@ -242,7 +248,7 @@ fn connected_watch_must_receive_events_and_cancellation_in_time() {
         let (mut script, watching, revocation) = watch_on_stable_cluster(after_ms);
         watching.leave(&mut script, received());
         if is_late {
-            let words = ["was not ended", "permission denied"];
+            let words = ["was not cancelled", "permission denied"];
             assert_violates(
                 &script.history(),
                 "P13",
@@ -340,7 +346,12 @@ fn watch_may_end_as_compacted_only_if_its_next_revision_is_compacted() {
         if start_revision < 4 {
             assert_passes(&script.history());
         } else {
-            assert_violates(&script.history(), "P13", &[watching.call], &["was ended"]);
+            assert_violates(
+                &script.history(),
+                "P13",
+                &[watching.call],
+                &["was cancelled"],
+            );
         }
     }
 }

@@ -225,7 +225,7 @@ impl WatchChecker {
         let describe_timing = |known: EventPosition| {
             let (member, since) = (call.member, describe::time(known));
             let left = describe::time(end);
-            format!("n{member} knew that at {since}, and its client listened until {left}")
+            format!("n{member} had applied that by {since}, and the client listened until {left}")
         };
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
         let received = watched.changes.len();
@@ -235,13 +235,16 @@ impl WatchChecker {
             let entry = entries.find(|entry| entry.applied.kv_revision >= missed.revision)?;
             let known = known(entry.applied.index)?;
             let change = words::change(&missed);
-            let sentence = format!("was never told of {change}: {}", describe_timing(known));
+            let sentence = format!("never received {change}: {}", describe_timing(known));
             return Some(("P11", sentence, None));
         }
         let lost = watch.lost?;
         let known = known(lost.index)?;
         let (reason, by) = describe_loss(pass, lost);
-        let sentence = format!("was not ended, but {reason}: {}", describe_timing(known));
+        let sentence = format!(
+            "was not cancelled, but {reason}: {}",
+            describe_timing(known)
+        );
         Some(("P13", sentence, by))
     }
 }
@@ -299,7 +302,7 @@ impl OpenWatch {
             if let Some(late) = changes.find(|change| change.revision > lost.revision) {
                 let (reason, by) = describe_loss(pass, lost);
                 let sentence = format!(
-                    "was told of {}, but had to end at revision {}: {reason}",
+                    "received {}, but should have ended at revision {}: {reason}",
                     words::change(late),
                     lost.revision
                 );
@@ -311,10 +314,13 @@ impl OpenWatch {
             return None;
         }
         let (reason, by) = lost.map_or_else(
-            || ("nothing had taken the right to it".to_owned(), None),
+            || ("its permission had not been revoked".to_owned(), None),
             |lost| describe_loss(pass, lost),
         );
-        let sentence = format!("was ended with `{}`, but {reason}", ended.escape_debug());
+        let sentence = format!(
+            "was cancelled with `{}`, but {reason}",
+            ended.escape_debug()
+        );
         Some(("P13", sentence, by))
     }
 }
@@ -329,7 +335,10 @@ fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option
         |call| describe::call(pass.evidence.run.call(call)),
     );
     let why = refusal.text();
-    (format!("{what} ended it at index {index} (`{why}`)"), by)
+    (
+        format!("{what} revoked its access at index {index} (`{why}`)"),
+        by,
+    )
 }
 
 /// Returns a violation unless the received events are a prefix of the written changes. After an incomplete replay, only
@@ -348,7 +357,7 @@ fn check_changes(
         .find(|two| two[1].revision < two[0].revision);
     if let Some([before, after]) = goes_back {
         let (before, after) = (words::change(before), words::change(after));
-        return Some(("P11", format!("was told of {after} after {before}"), None));
+        return Some(("P11", format!("received {after} after {before}"), None));
     }
     // The model does not define the order of events within one revision.
     received.sort_unstable();
@@ -361,7 +370,7 @@ fn check_changes(
     let expected =
         expected.map_or_else(|| "nothing".to_owned(), |expected| words::change(&expected));
     let received = words::change(received);
-    let sentence = format!("was told of {received} where {expected} came next");
+    let sentence = format!("received {received}, expected {expected}");
     Some(("P11", sentence, None))
 }
 

@@ -29,7 +29,7 @@ pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) 
     {
         let change = words::change(change);
         return Some(format!(
-            "got {change} without the pair that the key had before"
+            "received {change} without the correct previous key-value pair"
         ));
     }
     let ahead = reply
@@ -52,7 +52,7 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
         reached = reached.max(last_change.map_or(0, |change| change.revision));
         if progress.revision < reached {
             return Some(format!(
-                "got a progress notification for revision {}, although it had started after revision {reached} or had been told of it",
+                "received a progress notification for revision {} after it had already reached revision {reached}",
                 progress.revision
             ));
         }
@@ -76,6 +76,7 @@ fn is_previous(keys: &Keyspace, change: &Change, received: &Pair) -> bool {
 fn progress_ahead_of_events(progress: &Reply, written: &[Change]) -> Option<String> {
     let next = written.get(usize::try_from(progress.count).ok()?)?;
     let (revision, change) = (progress.revision, words::change(next));
-    (next.revision <= revision)
-        .then(|| format!("got a progress notification for revision {revision} before {change}"))
+    (next.revision <= revision).then(|| {
+        format!("received a progress notification for revision {revision} before {change}")
+    })
 }

@@ -14,7 +14,7 @@ fn read_result(text: &[u8], object: Option<Object>) -> String {
 const DEFECTS: [(&str, &str); 21] = [
     ("", "file:1:1: the file is empty"),
     (" \n", "file:1:1: the file is empty"),
-    ("seeds = [1]", "file:1:1: this is no history: neither"),
+    ("seeds = [1]", "file:1:1: unrecognised format: expected"),
     (
         "{:type :invoke, :f :read}",
         "file:1:1: the event has no `:process`",
@@ -29,15 +29,15 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "{:process 0 :type :begun :f :read}",
-        "file:1:19: `:begun` is none of :invoke, :ok, :fail and :info",
+        "file:1:19: unknown type `:begun`; expected :invoke, :ok, :fail or :info",
     ),
     (
         "{:process 0 :type :invoke :f :increment}",
-        "file:1:30: the model register does not know `:increment`, only :read, :write",
+        "file:1:30: the model register does not support `:increment`, only :read, :write",
     ),
     (
         "{:process 0 :process 1}",
-        "file:1:13: `:process` stands there twice",
+        "file:1:13: duplicate key `:process`",
     ),
     (
         "{:process}",
@@ -45,19 +45,19 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "[{:process 0 :type :ok :f :read}",
-        "file:1:1: what begins here is never closed",
+        "file:1:1: unclosed bracket or string",
     ),
     (
         "{:process 0 :type \"ok",
-        "file:1:19: what begins here is never closed",
+        "file:1:19: unclosed bracket or string",
     ),
     (
         "{:process 0\n :type [:ok",
-        "file:2:8: what begins here is never closed",
+        "file:2:8: unclosed bracket or string",
     ),
     (
         "{:process 0, :type :ok, :f :read}",
-        "file:1:1: process 0 ends a call that it has not begun",
+        "file:1:1: process 0 completes a call that it never invoked",
     ),
     (
         "{:process 0 :type :invoke :f :write}",
@@ -65,27 +65,27 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "{:process 0 :type :invoke :f :cas}",
-        "file:1:1: `:cas` needs what it expects",
+        "file:1:1: `:cas` needs an expected and a new value",
     ),
     (
         "{:process 0 :type :invoke :f :cas :value [1 2 3]}",
-        "file:1:42: `:cas` needs what it expects",
+        "file:1:42: `:cas` needs an expected and a new value",
     ),
     (
         "{:process 0 :type :invoke :f :read} 7",
-        "file:1:37: an event is a map, not `7`",
+        "file:1:37: an event must be a map, not `7`",
     ),
     (
         "{:process 0 :type :invoke :f :read} }",
-        "file:1:37: `}` closes nothing",
+        "file:1:37: unmatched `}`",
     ),
     (
         "INFO jepsen.util - 0 :invoke",
-        "file:1:29: a value is missing here",
+        "file:1:29: expected a value",
     ),
     (
         "INFO jepsen.util - 0 :invoke :read\n0 :ok :read 1",
-        "file:2:1: `0 :ok :read 1` is no line of a log",
+        "file:2:1: `0 :ok :read 1` is not a log line",
     ),
 ];
 
@@ -99,11 +99,11 @@ fn each_defect_is_reported_with_its_position() {
     let rows = [
         (
             begin,
-            "file:2:1: process 0 begins a call before its last one has ended",
+            "file:2:1: process 0 invokes a call while its previous call is still in progress",
         ),
         (
             "{:process 0, :type :ok, :f :write}",
-            "file:2:28: process 0 ends `:write`, but it has begun `:read`",
+            "file:2:28: process 0 completes `:write`, but it invoked `:read`",
         ),
         (
             "{:process 0, :type :ok, :f :read}",
@@ -111,7 +111,7 @@ fn each_defect_is_reported_with_its_position() {
         ),
         (
             "{:process 0, :type :ok, :f",
-            "file:2:1: what begins here is never closed",
+            "file:2:1: unclosed bracket or string",
         ),
     ];
     for (text, expected) in rows {
@@ -120,11 +120,14 @@ fn each_defect_is_reported_with_its_position() {
     }
     let changed =
         "{:process 0 :type :invoke :f :write :value 1}{:process 0 :type :ok :f :write :value 2}";
-    assert!(read_result(changed.as_bytes(), None).contains("has begun with `1` and ends with `2`"));
+    assert!(
+        read_result(changed.as_bytes(), None)
+            .contains("was invoked with `1` but completed with `2`")
+    );
     let shuffled =
         "{:process 0 :type :invoke :f :read :index 7}{:process 1 :type :invoke :f :read :index 6}";
     assert!(
-        read_result(shuffled.as_bytes(), None).contains("file:1:45: its `:index` is not above")
+        read_result(shuffled.as_bytes(), None).contains("file:1:45: `:index` does not increase")
     );
 }
 
@@ -133,7 +136,7 @@ fn model_that_lacks_an_invoked_function_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
         read_result(text, Some(Object::Register)),
-        "file:1:30: the model register does not know `:cas`, only :read, :write; the model cas-register does"
+        "file:1:30: the model register does not support `:cas`, only :read, :write; the model cas-register does"
     );
     assert_eq!(read_result(text, Some(Object::CasRegister)), "1 calls");
 }
@@ -152,7 +155,7 @@ fn utf16_and_binary_input_is_rejected() {
         read_result(b"{:process\n \xff", None),
         "file:2:2: not text: the bytes are not UTF-8"
     );
-    assert!(read_result(&[0; 100], None).starts_with("file:1:1: this is no history"));
+    assert!(read_result(&[0; 100], None).starts_with("file:1:1: unrecognised format"));
 }
 
 #[test]
@@ -169,7 +172,7 @@ fn deep_nesting_is_rejected_without_stack_overflow() {
             let (open, close) = (open.repeat(100_000), close.repeat(100_000));
             let actual = read_result(format!("{{:process {open}{close}").as_bytes(), None);
             assert!(
-                actual.contains("more than 100 values within each other"),
+                actual.contains("values are nested more than 100 levels deep"),
                 "{actual}"
             );
         }

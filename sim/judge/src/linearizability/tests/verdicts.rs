@@ -57,7 +57,7 @@ fn history_without_responses_or_over_budget_is_undecided() {
     assert_eq!(verdict.kind, VerdictKind::Undecided);
     assert_eq!(
         verdict.sentence,
-        "the search was given up: 401 calls have too many orders to try them all"
+        "the search ran out of budget: 401 calls have too many possible orders"
     );
 }
 
@@ -73,7 +73,7 @@ fn read_of_unwritten_value_is_a_violation_even_over_budget() {
     let verdict = check_within(&Register::default(), &history, budget);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     let expected = [
-        "1 call has no place:",
+        "1 call has an impossible response:",
         "  late: read never written (events 803 to 804)",
     ];
     assert_eq!(verdict.explanation, expected);

@@ -310,7 +310,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             }
             let (changes, after) = match self.step(&state, id) {
                 StepResult::Invalid if is_required => {
-                    return Err(format!("wrong: {:?}", self.problem.call(id)));
+                    return Err(format!("invalid response: {:?}", self.problem.call(id)));
                 }
                 StepResult::Unchanged if self.must_change(id) => {
                     return Err(format!("changes nothing: {:?}", self.problem.call(id)));
@@ -332,7 +332,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             self.place(id, changes);
             state = after;
             if !self.slices_remain_solvable(id, &state) {
-                return Err(format!("no hope after {:?}", self.problem.call(id)));
+                return Err(format!(
+                    "a slice has no order after {:?}",
+                    self.problem.call(id)
+                ));
             }
         }
         Ok(())

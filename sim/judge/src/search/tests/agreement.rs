@@ -28,7 +28,7 @@ fn history(seed: u64, mutated: bool) -> History {
 
 /// Returns whether the history has a valid order, or an error if the search and brute force disagree.
 fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool, String> {
-    let calls = calls::read(history).expect("the generator knows its refusals");
+    let calls = calls::read(history).expect("the generator produces only known errors");
     let solved = if use_slices {
         match OrderConstraints::new(&calls, |_| true) {
             Ok(constraints) => solve_with_slices(&calls, constraints, AMPLE_BUDGET),
@@ -41,7 +41,9 @@ fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool,
     match solved {
         SolveResult::Order(_) if expected => Ok(true),
         SolveResult::NoOrder(_) if !expected => Ok(false),
-        other => Err(format!("an order exists: {expected}, but {other:?}")),
+        other => Err(format!(
+            "brute force finds an order: {expected}; the search returned {other:?}"
+        )),
     }
 }
 
@@ -64,7 +66,10 @@ fn search_agrees_with_brute_force_on_small_random_histories() {
         // Slices are expensive and small histories rarely reach them, so force their use for some seeds.
         let compared = compare_with_brute_force(&history(seed, mutated), seed % 4 == 0);
         let has_order = compared.map_err(TestCaseError::fail)?;
-        prop_assert!(has_order || mutated, "a right history has an order");
+        prop_assert!(
+            has_order || mutated,
+            "an unmutated history must have an order"
+        );
         let counter = if has_order { &possible } else { &impossible };
         counter.set(counter.get() + 1);
         Ok(())

@@ -40,7 +40,7 @@ pub(super) fn has_order(history: &History) -> bool {
             }),
             What::Return { call, outcome } => {
                 let found = calls.iter_mut().find(|found| found.number == *call);
-                let found = found.expect("each call is sent first");
+                let found = found.expect("every return follows its invoke");
                 if !matches!(outcome, Outcome::Unknown { .. }) {
                     (found.ended, found.outcome) = (event, Some(outcome));
                 }
@@ -114,7 +114,8 @@ fn step(call: &BruteForceCall<'_>, state: &BruteForceState) -> Option<BruteForce
             (*actual == expected).then_some(next)
         }
         (Some(Outcome::Refused { message, .. }), answer) => {
-            let actual = Refusal::from_message(message).expect("the generator knows its refusals");
+            let actual =
+                Refusal::from_message(message).expect("the generator produces only known errors");
             (answer == Err(actual) || is_excused(call, actual, state)).then(|| state.clone())
         }
         _ => None,

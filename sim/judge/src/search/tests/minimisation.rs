@@ -19,11 +19,11 @@ fn with_answers_of(history: &History, kept: &BTreeSet<u64>) -> History {
 }
 
 fn has_order(history: &History) -> bool {
-    let calls = calls::read(history).expect("the generator knows its refusals");
+    let calls = calls::read(history).expect("the generator produces only known errors");
     match solve(&calls, |_| true, AMPLE_BUDGET) {
         SolveResult::Order(_) => true,
         SolveResult::NoOrder(_) => false,
-        SolveResult::OverBudget { .. } => panic!("a dozen calls are too many"),
+        SolveResult::OverBudget { .. } => panic!("the budget must suffice for a dozen calls"),
     }
 }
 
@@ -108,7 +108,7 @@ fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
     let parse_history = |text: &str| -> History {
         let events = text
             .lines()
-            .map(|line| serde_json::from_str(line).expect("an event"));
+            .map(|line| serde_json::from_str(line).expect("the line is a valid event"));
         History {
             header: crate::record::Header::default(),
             events: events.collect(),
@@ -123,7 +123,7 @@ fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
 {"at_us":6,"event":"return","call":3,"outcome":{"outcome":"ok","revision":2,"count":1,"kvs":[{"key":"x","value":"1","create_revision":2,"mod_revision":2,"version":1}]}}"#,
     );
     let SearchOutcome::Impossible(found) = find_order(&history, AMPLE_BUDGET) else {
-        panic!("a refused write was seen");
+        panic!("reading a rejected write must be a violation");
     };
     assert_eq!(found.calls, [1, 3], "{found:#?}");
     assert!(found.is_minimal, "{found:#?}");
@@ -137,11 +137,11 @@ fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
 fn dropping_responses_equals_reading_a_history_without_them() {
     for history in (0..300).filter_map(mutated) {
         let mut rng = Rng(history.events.len() as u64);
-        let calls = calls::read(&history).expect("the generator knows its refusals");
+        let calls = calls::read(&history).expect("the generator produces only known errors");
         let kept: BTreeSet<usize> = (0..calls.len()).filter(|_| rng.chance(50)).collect();
         let numbers = kept.iter().map(|id| calls[*id].number).collect();
         let lost = with_answers_of(&history, &numbers);
-        let mut expected = calls::read(&lost).expect("fewer answers");
+        let mut expected = calls::read(&lost).expect("a subset of readable responses is readable");
         let found = calls::with_answers_of(&calls, &kept, history.header.tokens);
         for (found, expected) in found.iter().zip(&mut expected) {
             // Removing events shifts the event indices, so ignore those.

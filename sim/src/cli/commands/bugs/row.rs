@@ -68,7 +68,7 @@ pub(super) fn format_row(line: &BugLine, args: &CheckedArgs) -> String {
         return format!("{}: NOT FOUND by {by} in {runs} runs", line.bug);
     };
     let (bug, sentence) = (line.bug, line.sentence.as_deref().unwrap_or_default());
-    let property = line.property.as_deref().unwrap_or("the judge");
+    let property = line.property.as_deref().unwrap_or("the checker");
     if let Some(again) = &line.again {
         return format!(
             "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    {sentence}\n    \
@@ -77,7 +77,9 @@ pub(super) fn format_row(line: &BugLine, args: &CheckedArgs) -> String {
         );
     }
     let median = line.median_runs_to_find;
-    let median = median.map_or("beyond them".to_owned(), |runs| format!("{runs} run(s)"));
+    let median = median.map_or("beyond the last run".to_owned(), |runs| {
+        format!("{runs} run(s)")
+    });
     format!(
         "{bug}: found by {property} in {scenario}, first with seed {seed} after {seconds:.2} s; in {} of {} runs, median \
          {median}\n    {sentence}",

@@ -24,7 +24,7 @@ pub(super) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
         let mut found = find_recursively(path)?;
         if found.is_empty() {
             return Err(CommandError::Usage(format!(
-                "{}: no history in this directory, whose name would end with .{}",
+                "{}: no history in this directory (looked for files ending in .{})",
                 path.display(),
                 EXTENSIONS.join(", .")
             )));

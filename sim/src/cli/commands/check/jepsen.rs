@@ -52,7 +52,11 @@ pub(super) fn check(
             },
         )?,
         OutputFormat::Text => {
-            let guessed = if object.is_none() { "taken for" } else { "as" };
+            let guessed = if object.is_none() {
+                "detected as"
+            } else {
+                "as"
+            };
             let verdict_line = verdict.to_string();
             writeln!(
                 out,

@@ -53,7 +53,7 @@ pub(super) fn model_not_allowed_error(file: &Path) -> HistoryError {
         file: file.to_owned(),
         line: 1,
         column: 1,
-        what: "a history of JSON lines is one of Gatehouse's own, and judged without --model"
+        what: "--model cannot be used with a history in Gatehouse's own JSON lines format"
             .to_owned(),
     }
 }
@@ -109,14 +109,14 @@ pub(super) fn check(
                 let expected = "only `run` can check the scenario's own expectations";
                 let liveness_note = match history.end() {
                     Some(_) => "",
-                    None => ", and whether all went on after the faults",
+                    None => ", and whether the cluster recovered after the faults",
                 };
                 writeln!(out, "{expected}{liveness_note}")?;
             }
             if staleness.calls > 0 {
                 writeln!(
                     out,
-                    "{} local reads were allowed after what allowed them had been taken: up to {} ms and {} entries after",
+                    "{} local reads were allowed after their access had been revoked: up to {} ms and {} entries later",
                     staleness.calls, staleness.max_ms, staleness.max_entries
                 )?;
             }

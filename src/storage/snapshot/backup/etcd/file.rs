@@ -69,7 +69,7 @@ impl<F: Read + Seek> EtcdFile<F> {
     ) -> Result<Vec<String>, BackupError> {
         let mut remarks = self.metadata()?.remarks.clone();
         if !self.has_checksum {
-            let what = "there is no checksum at its end, so that damage to values goes unnoticed";
+            let what = "the file has no trailing checksum, so damaged values cannot be detected";
             remarks.push(what.to_owned());
         }
         Ok(remarks)
@@ -88,7 +88,10 @@ impl<F: Read + Seek> EtcdFile<F> {
             self.versions = Some(Cursor::new(bucket));
             return Ok(Some(rows));
         };
-        let metadata = self.metadata.as_ref().expect("it came before the versions");
+        let metadata = self
+            .metadata
+            .as_ref()
+            .expect("the metadata is read before the key versions");
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < ROWS_BYTES_SOFT_MAX {
             let Some(stored) = versions.next(&mut self.database)? else {

@@ -67,7 +67,7 @@ impl EtcdMetadata {
         let [users, roles, leases] = [take("authUsers")?, take("authRoles")?, take("lease")?];
         let alarms = take("alarm")?;
         let versions = buckets.remove(KEY_BUCKET.as_bytes());
-        let versions = versions.ok_or(BackupError::Damaged("it has no keys"))?;
+        let versions = versions.ok_or(BackupError::Damaged("the `key` bucket is missing"))?;
         let compacted = meta
             .number("scheduledCompactRev")?
             .max(meta.number("finishedCompactRev")?);
@@ -99,7 +99,7 @@ impl EtcdMetadata {
         let others = others.filter(|name| !IGNORED_BUCKETS.iter().any(|known| name == *known));
         let others = others.map(|name| {
             let name = name.escape_ascii();
-            format!("bucket `{name}` is not taken over, since nobody here knows what it is for")
+            format!("bucket `{name}` is unknown and is not restored")
         });
         let mut remarks: Vec<String> = alarms
             .0
@@ -144,7 +144,7 @@ fn decode<M: Message + Default>(row: &Bytes) -> Result<M, BackupError> {
 
 fn text(name: &Bytes) -> Result<&str, BackupError> {
     let text = std::str::from_utf8(name);
-    text.map_err(|_| BackupError::Damaged("the name of a user or role is no text"))
+    text.map_err(|_| BackupError::Damaged("the name of a user or role is not valid UTF-8"))
 }
 
 fn state_row(meta: &Meta) -> RawRow {
@@ -188,7 +188,7 @@ fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<RawRow, Back
     let lease: leasepb::Lease = decode(row)?;
     if *id != lease.id.to_be_bytes()[..] {
         return Err(BackupError::Damaged(
-            "a lease stands in another one's place",
+            "a lease is stored under the id of another lease",
         ));
     }
     let record = LeaseRecord {
@@ -208,5 +208,7 @@ fn alarm_warning(row: Bytes) -> String {
     let alarm = etcdserverpb::AlarmMember::decode(row).unwrap_or_default();
     let kind = alarm.alarm().as_str_name();
     let member = alarm.member_id;
-    format!("alarm {kind} of member {member:x} is not taken over: a new member raises its own")
+    format!(
+        "alarm {kind} of member {member:x} is not restored: the new members raise their own alarms"
+    )
 }

@@ -23,7 +23,7 @@ impl LoadedBucket {
         let mut cursor = Cursor::new(bucket);
         while let Some(row) = cursor.next(database)? {
             let Value::Bytes(value) = row.value else {
-                let what = "a bucket stands where a value belongs";
+                let what = "a nested bucket appears where a value is expected";
                 return Err(BackupError::Damaged(what));
             };
             // Copy the bytes, because a slice would keep the whole page in memory.
@@ -45,7 +45,9 @@ impl LoadedBucket {
         };
         let number = value.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
         match number.filter(|number| (0..=NUMBER_MAX).contains(number)) {
-            None => Err(BackupError::Damaged("a number is not possible")),
+            None => Err(BackupError::Damaged(
+                "a stored number is truncated or out of range",
+            )),
             valid => Ok(valid),
         }
     }

@@ -163,7 +163,7 @@ impl BackupWriter {
 }
 
 fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
-    let key = <(i64, i64)>::unpack(key).expect("packed by the snapshot");
+    let key = <(i64, i64)>::unpack(key).expect("the snapshot encoded this key");
     let (main, sub) = key;
     let version = decode_kv(verify_checksum(KV, &key, stored)?)?;
     Ok(encode_row(KvRevision { main, sub }, version))

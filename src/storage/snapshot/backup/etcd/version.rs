@@ -24,7 +24,7 @@ impl KeyBucketRow {
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
     pub(super) fn read(row: Row) -> Result<KeyBucketRow, BackupError> {
         const INVALID_VERSION: BackupError =
-            BackupError::Damaged("a version of a key cannot be read");
+            BackupError::Damaged("a key version cannot be decoded");
         let version_key = EtcdVersionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
         let Value::Bytes(value) = row.value else {
             return Err(INVALID_VERSION);

@@ -41,8 +41,8 @@ fn only_revisions_older_than_the_retention_may_be_compacted() {
         script.compact(oldest, "ok");
         if is_early {
             let words = [
-                "the cluster itself compacted",
-                &format!("{ms} ms are to be kept"),
+                "the cluster automatically compacted",
+                &format!("the retention is {ms} ms"),
             ];
             assert_violates(&script.history(), "P17", &[], &words);
         } else {
@@ -58,7 +58,12 @@ fn configured_number_of_revisions_must_be_retained() {
         write_two(&mut script);
         script.compact(2, "ok");
         if is_early {
-            assert_violates(&script.history(), "P17", &[], &["2 more are to be kept"]);
+            assert_violates(
+                &script.history(),
+                "P17",
+                &[],
+                &["the retention is 2 revisions"],
+            );
         } else {
             assert_passes(&script.history());
         }
@@ -71,7 +76,12 @@ fn automatic_compaction_without_a_retention_violates_p17() {
     write_two(&mut script);
     script.wait_ms(10_000);
     script.compact(2, "ok");
-    assert_violates(&script.history(), "P17", &[], &["was to keep everything"]);
+    assert_violates(
+        &script.history(),
+        "P17",
+        &[],
+        &["automatic compaction is disabled"],
+    );
 }
 
 #[test]
@@ -132,12 +142,7 @@ fn automatic_compaction_is_decided_at_its_log_position() {
         script.history()
     };
     assert_passes(&after("ok"));
-    assert_violates(
-        &after(COMPACTED),
-        "P1",
-        &[],
-        &["should have been carried out"],
-    );
+    assert_violates(&after(COMPACTED), "P1", &[], &["should have been accepted"]);
     assert_undecided(&after("corrupt cluster"), "which the model does not know");
 
     // A read at an automatically compacted revision is rejected.

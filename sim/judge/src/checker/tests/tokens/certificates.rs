@@ -57,6 +57,6 @@ fn entry_must_name_the_user_of_the_client_certificate() {
     let (mut script, _) = script_with_certificate();
     let empty = Err(Refusal::UserEmpty);
     let put = call(&mut script, put("/app/x", "1"), empty, false);
-    let words = ["names nobody, but its client's certificate is alice's"];
+    let words = ["names no user, but its client's certificate is alice's"];
     assert_violates(&script.history(), "P8", &[put], &words);
 }

@@ -29,7 +29,7 @@ impl HistoryScript {
         let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
         self.sign(call, user, revision, lives_ms);
         let Some(What::Signed(signed)) = self.events.last().map(|event| event.what.clone()) else {
-            unreachable!("it was just pushed")
+            unreachable!("the last event is the JWT that was just recorded")
         };
         self.states
             .iter_mut()
@@ -120,13 +120,18 @@ fn stale_revision_error_without_an_auth_change_is_a_violation() {
         &script.history(),
         "P18",
         &[call, alice],
-        &["was the newest"],
+        &["and the current one is"],
     );
 
     let (mut script, _, alice) = logged_in();
     let read = script.invoke("alice", 2, Some(alice), get("/app/x"));
     script.respond(read, Err(Refusal::OldRevision));
-    assert_violates(&script.history(), "P1", &[read], &["wrong all the time"]);
+    assert_violates(
+        &script.history(),
+        "P1",
+        &[read],
+        &["no state during the call justifies"],
+    );
 }
 
 #[test]
@@ -137,7 +142,7 @@ fn password_change_invalidates_a_jwt() {
     correct.execute("alice", 3, Some(alice), get("/app/x"));
     correct.execute("alice", 3, Some(alice), Op::LeaseGrant { lease: 7, ttl: 9 });
     let call = correct.force_allow("alice", 3, Some(alice), put("/app/x", "2"));
-    let words = ["claims auth revision", "had ended that"];
+    let words = ["claims auth revision", "invalidated it"];
     assert_violates(&correct.history(), "P6", &[call, alice, change], &words);
 }
 
@@ -147,7 +152,7 @@ fn jwt_must_claim_the_auth_revision_of_its_login_entry() {
         let (mut script, ..) = logged_in();
         let wrong = revision(&script).checked_add_signed(off).unwrap();
         let login = script.log_in_with_jwt(1, ("alice", "old"), wrong, TTL_MS);
-        let words = ["gave a token that names alice and claims auth revision"];
+        let words = ["issued a JWT for alice with auth revision"];
         assert_violates(&script.history(), "P6", &[login], &words);
     }
 }
@@ -162,7 +167,7 @@ fn jwt_must_have_the_configured_ttl_on_the_signers_clock() {
             &script.history(),
             property,
             &[login],
-            &["tokens live for 10 s"],
+            &["the token TTL is 10 s"],
         );
     }
     let (mut script, ..) = logged_in();
@@ -198,16 +203,11 @@ fn jwt_expires_according_to_each_members_own_clock() {
             *member = 2;
         }
     }
-    assert_violates(&wrong, "P7", &[early], &["good all the time"]);
+    assert_violates(&wrong, "P7", &[early], &["valid throughout the call"]);
 
     script.wait_ms(TTL_MS.unsigned_abs());
     let late = script.force_allow("alice", 2, Some(alice), put("/app/x", "3"));
-    assert_violates(
-        &script.history(),
-        "P17",
-        &[late, alice],
-        &["had been over for"],
-    );
+    assert_violates(&script.history(), "P17", &[late, alice], &["had expired"]);
 }
 
 #[test]
@@ -242,7 +242,12 @@ fn verify_only_error_needs_a_verify_only_member_and_the_correct_password() {
             super::script::login("alice", password),
         );
         script.respond(login, Err(Refusal::VerifyOnly));
-        assert_violates(&script.history(), "P1", &[login], &["wrong all the time"]);
+        assert_violates(
+            &script.history(),
+            "P1",
+            &[login],
+            &["no state during the call justifies"],
+        );
     }
 }
 
@@ -270,7 +275,7 @@ fn jwt_identifies_its_user_even_while_auth_is_disabled() {
     };
     assert_passes(&late_write(true).0);
     let (history, write) = late_write(false);
-    assert_violates(&history, "P8", &[write], &["names nobody"]);
+    assert_violates(&history, "P8", &[write], &["names no user"]);
 }
 
 #[test]
@@ -331,6 +336,6 @@ fn caller_whose_jwt_was_ignored_must_get_an_invalid_token_error() {
         &history,
         "P1",
         &[write],
-        &["but was told `etcdserver: user name is empty`"],
+        &["but returned `etcdserver: user name is empty`"],
     );
 }

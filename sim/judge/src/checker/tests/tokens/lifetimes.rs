@@ -61,7 +61,7 @@ fn expiry_proposed_before_the_last_refresh_has_no_effect() {
     let op = put("/app/x", "2");
     let mut wrong = script;
     let call = wrong.force_deny("alice", Some(alice), op, Refusal::InvalidToken);
-    assert_violates(&wrong.history(), "P7", &[call, alice], &["was good"]);
+    assert_violates(&wrong.history(), "P7", &[call, alice], &["was valid"]);
 }
 
 #[test]
@@ -79,15 +79,12 @@ fn token_must_not_expire_early() {
     };
     assert_passes(&early(75_000, 0).0);
     let (history, alice) = early(74_900, 0);
-    let words = [
-        "was expired at index",
-        "it lives at least 75000 ms from there",
-    ];
+    let words = ["expired too early", "expected at least 75000 ms"];
     assert_violates(&history, "P7", &[alice], &words);
     // A fast clock reaches the deadline sooner.
     assert_passes(&early(74_000, 100_000).0);
     let (history, alice) = early(60_000, 100_000);
-    assert_violates(&history, "P7", &[alice], &["was expired at index"]);
+    assert_violates(&history, "P7", &[alice], &["expired too early"]);
 }
 
 #[test]
@@ -105,7 +102,7 @@ fn unused_token_must_expire() {
     };
     let fault = |what: &str| What::Fault { what: what.into() };
     let (history, calls) = idle(&|_| {}, 0);
-    let words = ["should have expired", "it lives at most 90000 ms"];
+    let words = ["should have expired", "the idle limit is 90000 ms"];
     assert_violates(&history, "P17", &calls, &words);
     // A slow clock reaches the deadline later.
     assert_passes(&idle(&|_| {}, 50_000).0);
@@ -153,7 +150,7 @@ fn token_use_must_be_followed_by_a_timely_refresh() {
         (script.history(), [call, alice])
     };
     let (history, calls) = used(20_000, &|_, _| {});
-    let words = ["no report of a use of it came into the log"];
+    let words = ["no refresh was in the log"];
     assert_violates(&history, "P7", &calls, &words);
     // The login itself counts as a refresh.
     assert_passes(&used(16_000, &|_, _| {}).0);
@@ -197,13 +194,13 @@ fn only_the_least_recently_refreshed_token_is_evicted() {
 
     let (mut script, _, second, third) = three();
     let call = script.force_allow("alice", 2, Some(second), put("/app/x", "1"));
-    let words = ["had made room for call"];
+    let words = ["had been evicted by call"];
     assert_violates(&script.history(), "P6", &[call, second, third], &words);
 
     let (mut script, first, ..) = three();
     let op = put("/app/x", "1");
     let call = script.force_deny("alice", Some(first), op, Refusal::InvalidToken);
-    assert_violates(&script.history(), "P7", &[call, first], &["was good"]);
+    assert_violates(&script.history(), "P7", &[call, first], &["was valid"]);
 }
 
 #[test]
@@ -222,9 +219,9 @@ fn login_is_rejected_exactly_when_the_token_table_is_full() {
     assert_passes(&full(2, Err(Refusal::TooManyTokens)).0);
     assert_passes(&full(3, Ok(Reply::default())).0);
     let (history, call) = full(2, Ok(Reply::default()));
-    assert_violates(&history, "P1", &[call], &["there were 2 already"]);
+    assert_violates(&history, "P1", &[call], &["the limit of 2 was reached"]);
     let (history, call) = full(3, Err(Refusal::TooManyTokens));
-    assert_violates(&history, "P1", &[call], &["although there was room"]);
+    assert_violates(&history, "P1", &[call], &["the limit was not reached"]);
 }
 
 #[test]
