@@ -99,15 +99,9 @@ impl RunningMember {
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
-        let opened = open_or_create_store(
-            &mut config,
-            version_config,
-            peer_tls.as_ref(),
-            &disk,
-            is_unknown,
-        )
-        .await;
-        let (storage, loaded, commits) = opened?;
+        let tls = peer_tls.as_ref();
+        let (storage, loaded, commits) =
+            open_or_create_store(&mut config, version_config, tls, &disk, is_unknown).await?;
         let (own, cluster) = (version_config.version, loaded.image.meta.version);
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
@@ -123,21 +117,15 @@ impl RunningMember {
             return Err(MemberError::Removed);
         }
         let first = first_view(&state, raft.raft.term, &storage)?;
-        let (view, view_receiver) = watched(Arc::clone(&first));
+        let (view, views) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
         let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting);
         let mut peers =
             PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
         peers.set_members(state.members());
         peers.set_cluster_version(state.version());
-        let (status, status_receiver) = watch::channel(NodeStatus {
-            leader: 0,
-            term: raft.raft.term,
-            last_index: loaded.last_index,
-            applied_index: applied,
-            db_size: storage.size_bytes(),
-            db_size_in_use: storage.kv_bytes(),
-        });
+        let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
+        let (status, statuses) = watch::channel(status);
         let applier = Applier {
             storage,
             disk,
@@ -174,17 +162,9 @@ impl RunningMember {
             ticks_since_removal: 0,
             deferred: DeferredWork::default(),
         };
-        let peers = PeerService::new(&config, view_receiver.clone(), &common, events.clone());
+        let peers = PeerService::new(&config, views.clone(), &common, events.clone());
         let startup = Startup::new(loaded.last_index);
-        let node = Node::new(
-            config,
-            observer,
-            events,
-            view_receiver,
-            status_receiver,
-            common,
-            startup,
-        );
+        let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {
             comparison: CorruptionChecker::new(node.clone(), peer_tls),
             compaction: AutoCompactor::new(node.clone(), clock),
@@ -192,6 +172,18 @@ impl RunningMember {
             peers,
             task: spawn_on_own_thread(event_loop.run()),
         })
+    }
+}
+
+/// Returns the status of a member that has just started and knows no leader.
+fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u64) -> NodeStatus {
+    NodeStatus {
+        leader: 0,
+        term,
+        last_index,
+        applied_index,
+        db_size: storage.size_bytes(),
+        db_size_in_use: storage.kv_bytes(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Injects disk faults. When a fault ends, it is undone and a member that stopped because of it is rebooted.
 
-use super::duration::{wait_for_end, with_member_fault};
+use super::duration::{on_member, wait_for_end};
 use crate::run::cluster::{Cluster, latency_range};
 use gatehouse::platform;
 use gatehouse_clients::plan::{DiskOperation, FaultKind};
@@ -37,7 +37,7 @@ pub(super) async fn inject(
         }
         FaultKind::DiskLoss { .. } => {
             let (begin, end) = (Cluster::lose_disk, Cluster::boot_with_empty_disk);
-            with_member_fault(cluster, member, duration, begin, end).await;
+            on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskError {
             operation, next, ..
@@ -48,12 +48,12 @@ pub(super) async fn inject(
             };
             let begin = |cluster: &Cluster, member| cluster.fail_disk(member, operation, *next);
             let end = |cluster: &Cluster, member| cluster.clear_disk_errors(member, operation);
-            with_member_fault(cluster, member, duration, begin, end).await;
+            on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskFull { room, .. } => {
             let room = rng.between(room.low, room.high);
             let begin = |cluster: &Cluster, member| cluster.fill_disk(member, room);
-            with_member_fault(
+            on_member(
                 cluster,
                 member,
                 duration,
@@ -64,11 +64,11 @@ pub(super) async fn inject(
         }
         FaultKind::DiskStall { .. } => {
             let (begin, end) = (Cluster::stall_disk, Cluster::unstall_disk);
-            with_member_fault(cluster, member, duration, begin, end).await;
+            on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskSlow { ms, .. } => {
             let begin = |cluster: &Cluster, member| cluster.slow_disk(member, latency_range(*ms));
-            with_member_fault(
+            on_member(
                 cluster,
                 member,
                 duration,

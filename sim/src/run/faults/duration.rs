@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Calls `begin` on a member. If the fault has a duration, waits for it to pass and then calls `end`.
-pub(super) async fn with_member_fault(
+pub(super) async fn on_member(
     cluster: &Cluster,
     member: u64,
     duration: Option<Duration>,

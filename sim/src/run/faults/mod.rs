@@ -7,7 +7,7 @@ mod messages;
 
 use crate::run::cluster::Cluster;
 use crate::run::context::RunContext;
-use duration::{wait_for_end, with_member_fault};
+use duration::{on_member, wait_for_end};
 use gatehouse_clients::plan::{
     Direction, Fault, FaultKind, MemberSelector, MessageFaultRates, Span,
 };
@@ -66,7 +66,7 @@ fn random_duration(rng: &mut Rng, span: Span) -> Duration {
 /// Injects `fault`, waits for `duration`, then undoes the fault. Without a duration, the fault stays in effect.
 async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>, rng: &mut Rng) {
     let cluster = &context.cluster;
-    let mut pick_member = |members: &MemberSelector| match members {
+    let mut pick = |members: &MemberSelector| match members {
         // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
         MemberSelector::Rotate(list) => *rng
             .pick(list)
@@ -75,9 +75,9 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
     };
     match &fault.kind {
         FaultKind::Kill { member } => {
-            with_member_fault(
+            on_member(
                 cluster,
-                pick_member(member),
+                pick(member),
                 duration,
                 Cluster::kill,
                 Cluster::restart,
@@ -85,7 +85,7 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
             .await;
         }
         FaultKind::Restart { member, version } => {
-            let member = pick_member(member);
+            let member = pick(member);
             if let Some(version) = version {
                 cluster.upgrade(member, version);
             }
@@ -93,20 +93,20 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         }
         FaultKind::Join { member } => cluster.start_spare(*member),
         FaultKind::Pause { member } => {
-            with_member_fault(
+            on_member(
                 cluster,
-                pick_member(member),
+                pick(member),
                 duration,
                 Cluster::pause,
                 Cluster::resume,
             )
             .await;
         }
-        FaultKind::Resume { member } => cluster.resume(pick_member(member)),
+        FaultKind::Resume { member } => cluster.resume(pick(member)),
         FaultKind::Isolate { member } => {
-            with_member_fault(
+            on_member(
                 cluster,
-                pick_member(member),
+                pick(member),
                 duration,
                 Cluster::isolate,
                 Cluster::rejoin,
@@ -114,11 +114,11 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
             .await;
         }
         FaultKind::CutOff { member, direction } => {
-            let member = pick_member(member);
+            let member = pick(member);
             let peers = peers(cluster, member);
             partition(context, &peers, &[member], *direction, duration).await;
         }
-        FaultKind::CutPeers { member } => cut_peers(context, pick_member(member), duration).await,
+        FaultKind::CutPeers { member } => cut_peers(context, pick(member), duration).await,
         FaultKind::Partition { a, b, direction } => {
             partition(context, a, b, *direction, duration).await;
         }
@@ -137,12 +137,12 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         FaultKind::ClockDrift { member, ppm } => {
             let begin = |cluster: &Cluster, member| cluster.set_drift(member, Some(*ppm));
             let end = |cluster: &Cluster, member| cluster.set_drift(member, None);
-            with_member_fault(cluster, pick_member(member), duration, begin, end).await;
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::ClockJump { member, ms } => {
             let begin = |cluster: &Cluster, member| cluster.set_clock_offset(member, *ms);
             let end = |cluster: &Cluster, member| cluster.set_clock_offset(member, 0);
-            with_member_fault(cluster, pick_member(member), duration, begin, end).await;
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::PowerCut { member, .. }
         | FaultKind::DiskRot { member, .. }
@@ -151,7 +151,7 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         | FaultKind::DiskFull { member, .. }
         | FaultKind::DiskStall { member }
         | FaultKind::DiskSlow { member, .. } => {
-            let member = pick_member(member);
+            let member = pick(member);
             disk::inject(cluster, &fault.kind, member, duration, rng).await;
         }
         FaultKind::Heal {} => heal(context),
