@@ -1,7 +1,9 @@
 //! Validated configuration of a member. Names carry their units, and nothing here depends on the command line.
 
+#[doc(inline)]
 pub use crate::state::v2::V2Auth;
-use crate::state::{TokenLimits, Version};
+#[doc(inline)]
+pub use crate::state::{TokenLimits, Version};
 use sha2::{Digest, Sha256};
 use std::net::SocketAddr;
 use std::time::Duration;

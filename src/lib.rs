@@ -1,8 +1,32 @@
 //! Gatehouse: an etcd-v3-compatible key-value server with etcd's authentication and authorisation, built so that the
 //! complete server also runs inside a deterministic simulator.
 //!
-//! A request passes through the modules in this order: `api` → `credential` → `node` → `state` → `storage`. All of them
-//! run on `platform`. See `ARCHITECTURE.md` for an overview.
+//! Most users run the program `gatehouse`, or start simulated clusters with the crate `gatehouse-madsim`. This library
+//! embeds one member in another program:
+//!
+//! ```no_run
+//! use gatehouse::config::Config;
+//! use gatehouse::observer::NoopObserver;
+//! use gatehouse::platform::{Clock, Disk};
+//! use gatehouse::server::{Parts, ServerError, Tls, run};
+//! use std::sync::Arc;
+//! use tokio::sync::watch;
+//!
+//! /// Serves until `stop` becomes true.
+//! async fn serve(config: Config, stop: watch::Receiver<bool>) -> Result<(), ServerError> {
+//!     let parts = Parts {
+//!         disk: Disk::file("data/member.redb".into()),
+//!         clock: Clock::system(),
+//!         observer: Arc::new(NoopObserver),
+//!         jwt: None,
+//!         tls: Tls::default(),
+//!     };
+//!     run(config, parts, stop).await
+//! }
+//! ```
+//!
+//! [`pb`] has gRPC clients for etcd's services. `docs/api.md` states what stays compatible, and `ARCHITECTURE.md`
+//! describes the internal modules.
 
 // The simulated tokio replaces the real one in this crate. Dependencies that are the same in both builds keep the real
 // tokio.
@@ -10,21 +34,29 @@
 extern crate simulated_tokio as tokio;
 
 mod api;
+#[doc(hidden)]
 pub mod bolt;
 pub mod config;
 pub mod credential;
 #[cfg(feature = "manual")]
+#[doc(hidden)]
 pub mod manual;
+#[doc(hidden)]
 pub mod message_hooks;
 mod metrics;
+#[doc(hidden)]
 pub mod node;
 pub mod observer;
 pub mod pb;
+#[doc(hidden)]
 pub mod planted;
 pub mod platform;
 pub mod server;
+#[doc(hidden)]
 pub mod state;
+#[doc(hidden)]
 pub mod storage;
+#[doc(hidden)]
 pub mod window;
 mod wire;
 

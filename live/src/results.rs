@@ -4,6 +4,7 @@ use crate::args::OutputFormat;
 use crate::error::LiveError;
 use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
@@ -109,7 +110,8 @@ impl SessionResults {
             writeln!(out)?;
         } else if verdict.kind != VerdictKind::Ok {
             self.progress.suspend(|| -> io::Result<()> {
-                writeln!(out, "{} {}: {verdict}", header.scenario, header.seed)?;
+                let summary = Summary::new(verdict, &result.history);
+                writeln!(out, "{} {}: {summary}", header.scenario, header.seed)?;
                 for line in &verdict.explanation {
                     writeln!(out, "    {line}")?;
                 }

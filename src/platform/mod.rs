@@ -29,36 +29,58 @@ mod workers;
 #[cfg(test)]
 mod tests;
 
-pub use address::{address_in, addresses_in};
-pub use blocking::blocking;
-pub(crate) use cost::charge_rows;
-#[cfg(simulated)]
-pub use cost::{limit_bandwidth, set_connect_time, set_row_costs};
-pub use dedicated_thread::spawn_on_own_thread;
-pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
+pub use disk::Disk;
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};
-pub(crate) use memory::release_memory;
-#[cfg(simulated)]
-pub use net::TlsPemData;
 pub use net::{
-    Channel, ChannelOptions, ClientTls, CommonName, Executor, Io, Keepalive, Listener,
-    MAX_CONCURRENT_STREAMS, ResponseBody, SHUTDOWN_GRACE, ServeOptions, ServerTls, Timer, TlsError,
-    TlsFiles, TlsRules, UNSENT, bind, deadline, grpc_timeout, is_unsent, serve, serve_for_now,
+    Channel, ChannelOptions, ClientTls, Keepalive, ServerTls, TlsError, TlsFiles, TlsRules,
+};
+pub use time::Clock;
+#[cfg(simulated)]
+pub use time::SimClock;
+
+// Public only for the other crates of this repository (`docs/api.md`).
+#[cfg(simulated)]
+#[doc(hidden)]
+pub use self::{
+    cost::{limit_bandwidth, set_connect_time, set_row_costs},
+    net::TlsPemData,
+};
+#[doc(hidden)]
+pub use address::{address_in, addresses_in};
+#[doc(hidden)]
+pub use blocking::blocking;
+#[doc(hidden)]
+pub use dedicated_thread::spawn_on_own_thread;
+#[doc(hidden)]
+pub use disk::{Backend, REGISTER_BYTES, REPLACE, Register, Slot};
+#[doc(hidden)]
+pub use net::{
+    CommonName, Executor, Io, Listener, MAX_CONCURRENT_STREAMS, ResponseBody, SHUTDOWN_GRACE,
+    ServeOptions, Timer, UNSENT, bind, deadline, grpc_timeout, is_unsent, serve, serve_for_now,
     with_deadline,
 };
 #[cfg(not(simulated))]
+#[doc(hidden)]
 pub use process::ProcessUsage;
+#[doc(hidden)]
 pub use random::{random_bytes, random_u64};
+#[doc(hidden)]
 pub use read_ahead::read_ahead;
-#[cfg(all(test, simulated))]
-pub(crate) use tests::simulate;
-#[cfg(simulated)]
-pub use time::SimClock;
-pub(crate) use time::Sleep;
-pub use time::{Clock, rfc3339};
+#[doc(hidden)]
+pub use time::rfc3339;
+#[doc(hidden)]
 pub use traffic::Traffic;
+#[doc(hidden)]
 pub use watched_value::{ValueSetter, WatchedValue, watched};
+#[doc(hidden)]
 pub use workers::{BackgroundPool, WorkError, Workers};
 
+pub(crate) use cost::charge_rows;
+pub(crate) use memory::release_memory;
+#[cfg(all(test, simulated))]
+pub(crate) use tests::simulate;
+pub(crate) use time::Sleep;
+
+#[doc(hidden)]
 pub use crate::deprecated::platform::*;

@@ -6,6 +6,8 @@
   const press = key => document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true, cancelable: true }));
   const wide = () => to - from;
   try {
+    const labels = [...id("summary").querySelectorAll("dt")].map(term => term.textContent);
+    check("the verdict has labelled lines", /^property,expected,observed,call \d+/.test(labels.join()));
     press("a");
     check("`a` shows everything", from === 0 && to === d.end);
     press("+");

@@ -52,6 +52,7 @@
 
 // Utilities: files, maps, random numbers and strings.
 mod dense_map;
+#[doc(hidden)]
 pub mod input_file;
 mod random;
 pub mod text;
@@ -67,7 +68,11 @@ pub mod objects;
 pub mod history_file;
 pub mod record;
 mod validation;
+#[doc(hidden)]
 pub mod words;
+
+// The layout of a verdict.
+pub mod summary;
 
 // Histories recorded by other tools.
 pub mod jepsen;
@@ -86,8 +91,11 @@ mod v2;
 // Checks that compare a history with the model, coverage points and generated histories.
 mod checker;
 mod judgement;
+#[doc(hidden)]
 pub mod marks;
+#[doc(hidden)]
 pub mod search;
+#[doc(hidden)]
 pub mod synthetic;
 
 // Frozen types and functions of earlier releases.
@@ -97,4 +105,5 @@ pub use checker::Staleness;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::{examine, examine_briefly, history, judge};
 pub use judgement::{Judgement, assess, assess_briefly, verdict_of};
+#[doc(hidden)]
 pub use model::{Refusal, Span};

@@ -2,6 +2,7 @@
 
 use gatehouse_judge::marks::{self, Marks};
 use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use serde::Serialize;
@@ -17,6 +18,9 @@ pub(super) struct ReportData {
     verdict: VerdictKind,
     property: Option<String>,
     pub(super) sentence: String,
+    headline: String,
+    /// Labelled lines below the headline.
+    details: Vec<(String, String)>,
     explanation: Vec<String>,
     /// Numbers of the calls that the verdict refers to.
     named: Vec<u64>,
@@ -94,7 +98,10 @@ impl ReportData {
             messages,
             ..
         } = builder;
+        let summary = Summary::new(verdict, history);
         ReportData {
+            headline: summary.headline,
+            details: summary.details,
             scenario: header.scenario.clone(),
             seed: header.seed,
             bug: header.bug.clone(),

@@ -23,6 +23,7 @@ const JUDGE: &LayerTable = &[
         &["record", "input_file", "validation", "text"],
     ),
     ("words", &["record"]),
+    ("summary", &["record", "verdict", "words"]),
     (
         "jepsen",
         &[

@@ -11,6 +11,7 @@ use crate::cli::results_file::{ResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
@@ -78,7 +79,8 @@ fn report_history(
             },
         )?,
         OutputFormat::Text => {
-            writeln!(out, "{} seed {}: {}", header.scenario, header.seed, verdict)?;
+            let summary = Summary::new(verdict, history);
+            writeln!(out, "{} seed {}: {summary}", header.scenario, header.seed)?;
             for line in story {
                 writeln!(out, "    {line}")?;
             }

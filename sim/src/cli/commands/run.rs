@@ -7,6 +7,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{COMMIT, Run, RunSpec, run_all};
@@ -270,7 +271,8 @@ fn describe_run(
     history: Option<&Path>,
     args: &CheckedArgs,
 ) -> io::Result<()> {
-    writeln!(out, "{} seed {}: {}", run.scenario, run.seed, run.verdict)?;
+    let summary = Summary::new(&run.verdict, &run.history);
+    writeln!(out, "{} seed {}: {summary}", run.scenario, run.seed)?;
     print_explanation(out, &run.verdict)?;
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();

@@ -1,0 +1,229 @@
+//! Lays out a verdict for reading: a headline, then one line each for the property, the expected behaviour, the
+//! observed behaviour and every call involved. The terminal and the HTML report share this layout.
+
+mod properties;
+
+use crate::record::{History, Outcome, What};
+use crate::verdict::{Verdict, VerdictKind};
+use crate::words::{describe_op, seconds};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// Maximum number of calls that get a line of their own.
+const CALL_LINES_MAX: usize = 12;
+
+/// A verdict, split into a headline and labelled details. `Display` prints the details indented below the headline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// First line, such as `violation P7: n3 rejected alice's valid token`.
+    pub headline: String,
+    /// Pairs of label and text: `property`, `expected`, `observed`, then `call N` for each call involved. Empty unless a
+    /// known property failed; the headline is then the whole verdict.
+    pub details: Vec<(String, String)>,
+}
+
+impl Summary {
+    /// Summarises the verdict on `history`.
+    pub fn new(verdict: &Verdict, history: &History) -> Summary {
+        let has_failed = matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck);
+        let property = verdict.property.as_deref().and_then(properties::property);
+        let Some(property) = property.filter(|_| has_failed) else {
+            return Summary {
+                headline: verdict.to_string(),
+                details: Vec::new(),
+            };
+        };
+        let id = property.id;
+        let sentence = verdict.sentence.strip_suffix(&format!(" [{id}]"));
+        let mut sentence = sentence.unwrap_or(&verdict.sentence).to_owned();
+        let mut involved: BTreeSet<u64> = verdict.calls.iter().copied().collect();
+        let calls = calls_of(history);
+        for (number, call) in &calls {
+            if call.remove_description(*number, &mut sentence) {
+                involved.insert(*number);
+            }
+        }
+        let (headline, observed) =
+            split_headline(&sentence).unwrap_or((property.headline, &sentence));
+        let mut details = vec![
+            ("property".to_owned(), format!("{id} ({})", property.name)),
+            ("expected".to_owned(), property.rule.to_owned()),
+            ("observed".to_owned(), observed.to_owned()),
+        ];
+        involved.retain(|number| calls.contains_key(number));
+        let shown = involved.iter().take(CALL_LINES_MAX);
+        details.extend(shown.map(|number| (format!("call {number}"), calls[number].to_string())));
+        if involved.len() > CALL_LINES_MAX {
+            let more = involved.iter().skip(CALL_LINES_MAX).map(u64::to_string);
+            details.push(("also".to_owned(), more.collect::<Vec<_>>().join(", ")));
+        }
+        Summary {
+            headline: format!("{} {id}: {headline}", verdict.kind.word()),
+            details,
+        }
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.headline)?;
+        for (label, text) in &self.details {
+            write!(f, "\n    {:9} {text}", format!("{label}:"))?;
+        }
+        Ok(())
+    }
+}
+
+/// Splits a message of the form `n3 rejected alice's valid token: call 17 …` into its headline and the rest.
+fn split_headline(sentence: &str) -> Option<(&str, &str)> {
+    let (headline, _) = sentence.split_once(": call ")?;
+    let after_n = headline.strip_prefix('n')?;
+    let begins_with_member = after_n.starts_with(|c: char| c.is_ascii_digit());
+    (begins_with_member && !headline.contains("call "))
+        .then(|| (headline, &sentence[headline.len() + 2..]))
+}
+
+/// Request and outcome of one call.
+struct CallLine<'h> {
+    /// Client, operation, member and start time, exactly as the checker's messages put them in brackets.
+    request: String,
+    response: Option<(u64, &'h Outcome)>,
+}
+
+fn calls_of(history: &History) -> BTreeMap<u64, CallLine<'_>> {
+    let mut calls = BTreeMap::new();
+    for event in &history.events {
+        match &event.what {
+            What::Invoke {
+                call,
+                client,
+                member,
+                op,
+                ..
+            } => {
+                let (op, at) = (describe_op(op), seconds(event.at_us));
+                let request = format!("{client} {op} on n{member} at {at}");
+                calls.insert(
+                    *call,
+                    CallLine {
+                        request,
+                        response: None,
+                    },
+                );
+            }
+            What::Return { call, outcome } => {
+                if let Some(line) = calls.get_mut(call) {
+                    line.response = Some((event.at_us, outcome));
+                }
+            }
+            _ => {}
+        }
+    }
+    calls
+}
+
+impl CallLine<'_> {
+    /// Shortens each `call 17 (alice put k on n3 at 1.478 s…)` in `sentence` to `call 17`, and returns whether there was
+    /// one. The request is matched in full, because a key or name in it may contain brackets.
+    fn remove_description(&self, number: u64, sentence: &mut String) -> bool {
+        let name = format!("call {number}");
+        let opening = format!("{name} ({}", self.request);
+        let length = sentence.len();
+        while let Some(start) = sentence.find(&opening)
+            && let Some(close) = sentence[start + opening.len()..].find(')')
+        {
+            sentence.replace_range(start + name.len()..=start + opening.len() + close, "");
+        }
+        sentence.len() < length
+    }
+}
+
+impl fmt::Display for CallLine<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some((at_us, outcome)) = self.response else {
+            return write!(f, "{}, never answered", self.request);
+        };
+        let outcome = match outcome {
+            Outcome::Ok(_) => "acknowledged",
+            Outcome::Refused { .. } => "refused",
+            Outcome::Unknown { .. } => "outcome unknown",
+        };
+        write!(f, "{}, {outcome} at {}", self.request, seconds(at_us))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{Event, Header, Op};
+
+    /// Returns a history of `count` unanswered puts of `key`, one each millisecond.
+    fn puts(key: &str, count: u64) -> History {
+        let invoke = |call| Event {
+            at_us: call * 1000,
+            what: What::Invoke {
+                call,
+                client: "alice".into(),
+                member: 3,
+                token: None,
+                op: Box::new(Op::Put {
+                    key: key.into(),
+                    value: "1".into(),
+                    prev_kv: false,
+                    lease: 0,
+                }),
+            },
+        };
+        History {
+            header: Header::new("example", 1),
+            events: (1..=count).map(invoke).collect(),
+        }
+    }
+
+    #[test]
+    fn violation_has_a_headline_and_a_line_for_each_call() {
+        let mut history = puts("a(b)", 3);
+        let (code, message) = ("Unauthenticated".into(), "invalid".into());
+        let what = What::Return {
+            call: 2,
+            outcome: Outcome::Refused { code, message },
+        };
+        history.events.push(Event { at_us: 9000, what });
+        let sentence = "n3 rejected alice's valid token: call 2 (alice put a(b) on n3 at 0.002 s, refused at 0.009 s) \
+                        failed after call 1 (alice put a(b) on n3 at 0.001 s) [P7]";
+        let verdict = Verdict::violation("P7", sentence.to_owned(), vec![2]);
+        let expected = "\
+violation P7: n3 rejected alice's valid token
+    property: P7 (valid tokens)
+    expected: every member accepts a valid token, and a token in use does not expire
+    observed: call 2 failed after call 1
+    call 1:   alice put a(b) on n3 at 0.001 s, never answered
+    call 2:   alice put a(b) on n3 at 0.002 s, refused at 0.009 s";
+        assert_eq!(Summary::new(&verdict, &history).to_string(), expected);
+    }
+
+    #[test]
+    fn message_without_a_headline_gets_that_of_its_property() {
+        let sentence = "n1 and n2 differ at index 4 for call 1: call 2 was applied";
+        let verdict = Verdict::violation("P9", sentence.to_owned(), (1..=14).collect());
+        let summary = Summary::new(&verdict, &puts("k", 14));
+        assert_eq!(summary.headline, "violation P9: members disagree");
+        assert_eq!(summary.details[2].1, sentence);
+        assert_eq!(summary.details.last().unwrap().1, "13, 14");
+    }
+
+    #[test]
+    fn other_verdicts_stay_one_line() {
+        let undecided = Verdict {
+            kind: VerdictKind::Undecided,
+            ..Verdict::violation("P4", "too few calls".to_owned(), vec![1])
+        };
+        for verdict in [Verdict::ok(), undecided] {
+            assert_eq!(
+                Summary::new(&verdict, &puts("k", 1)).to_string(),
+                verdict.to_string()
+            );
+        }
+    }
+}
