@@ -93,7 +93,7 @@ fn planted_bugs_are_detected_in_client_only_histories() {
             let explanation = &run.verdict.explanation;
             let mentions = |text: &str| explanation.iter().any(|line| line.contains(text));
             assert!(
-                mentions("the clients' answers alone also show a mistake"),
+                mentions("visible to clients: no order explains the answers of"),
                 "{bug} {seed}: {explanation:?}"
             );
             assert!(mentions(" index "), "{bug} {seed}: {explanation:?}");

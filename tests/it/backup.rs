@@ -112,8 +112,8 @@ fn backup_in_legacy_format_is_restored() {
     let intact = fs::read(&stored).unwrap();
     let damaged = new.directory().join("damaged.db");
     for (offset, reason) in [
-        (19, "damaged.db: it has format"),
-        (100, "damaged.db: it is damaged: it does not match"),
+        (19, "damaged.db: the backup has format"),
+        (100, "damaged.db: the file is damaged: it does not match"),
     ] {
         let mut bytes = intact.clone();
         bytes[offset] ^= 1;
@@ -153,19 +153,19 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
     };
     assert_failed(
         &damaged(&|bytes| bytes.truncate(5000)),
-        "backup.db: it is cut short: it has 4608 bytes of",
+        "backup.db: the file is truncated: it has 4608 bytes of",
     );
     assert_failed(
         &damaged(&|bytes| bytes[100] ^= 1),
-        "backup.db: it is damaged: it does not match its checksum",
+        "backup.db: the file is damaged: it does not match its checksum",
     );
     assert_failed(
         &damaged(&|bytes| bytes.clear()),
-        "backup.db: it is no backup of a gatehouse cluster",
+        "backup.db: the file is neither a gatehouse backup nor an etcd snapshot",
     );
     assert_failed(
         &run_to_exit(restore_command(member, Path::new("/nowhere/at/all"))),
-        "/nowhere/at/all: cannot read it: No such file",
+        "/nowhere/at/all: cannot read the file: No such file",
     );
     let leftovers: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
     assert!(leftovers.is_empty(), "{leftovers:?}");
@@ -189,7 +189,7 @@ fn cluster_without_quorum_is_restored_from_one_data_directory() {
         })
     };
     assert_failed(&save(&old.members[0].data_dir), "another process");
-    assert_failed(&save(old.directory()), "no member has run with it");
+    assert_failed(&save(old.directory()), "it contains no member's store");
     for member in &mut old.members {
         member.kill();
     }

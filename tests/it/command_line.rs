@@ -32,7 +32,7 @@ fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
         ),
         (
             &["--auto-compaction-retention=5x"],
-            "invalid value '5x' for '--auto-compaction-retention': must be a time, as 1h30m, 1.5h or 300ms",
+            "invalid value '5x' for '--auto-compaction-retention': must be a duration such as 1h30m, 1.5h or 300ms",
         ),
         (
             &["--auto-compaction-mode=hourly"],
@@ -164,7 +164,7 @@ fn unused_tls_flags_are_logged() {
     let mut cluster = Cluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
     cluster.members[0].terminate();
     let log = cluster.members[0].log();
-    for flag in ["--cert-file is not used", "--peer-auto-tls is not used"] {
+    for flag in ["--cert-file has no effect", "--peer-auto-tls has no effect"] {
         assert!(log.contains(flag), "{log}");
     }
 }

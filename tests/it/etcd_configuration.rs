@@ -80,7 +80,7 @@ fn last_value_of_repeated_flag_is_used() {
          --advertise-client-urls http://CLIENTS --strict-reconfig-check=false",
     );
     standalone.start_and_check(command);
-    let expected = "taken without effect: --strict-reconfig-check (a change that could cost the cluster its majority is always refused)";
+    let expected = "ignoring flags that have no effect: --strict-reconfig-check (a membership change that could cost the cluster its quorum is always refused)";
     assert_eq!(standalone.warnings(), [expected]);
 }
 
@@ -111,7 +111,7 @@ fn member_starts_with_environment_variables_only() {
     standalone.start_and_check(command);
     assert_eq!(
         standalone.warnings(),
-        ["variables that are for no flag: ETCD_ROOT_PASSWORD"]
+        ["ignoring unknown variables: ETCD_ROOT_PASSWORD"]
     );
 }
 
@@ -189,7 +189,7 @@ fn member_starts_with_etcd_sample_configuration_file() {
     command.arg("--config-file").arg(&path);
     standalone.start_and_check(command);
     let warnings = standalone.warnings();
-    let ignored_variables = "a configuration file stands for all flags and variables; without effect: ETCD_DATA_DIR, ETCD_NAME";
+    let ignored_variables = "ignoring flags and variables because a configuration file is given: ETCD_DATA_DIR, ETCD_NAME";
     assert_eq!(warnings[0], ignored_variables);
     for flag in ["--strict-reconfig-check (", "--enable-pprof ("] {
         assert!(warnings[1].contains(flag), "{warnings:?}");
@@ -294,7 +294,7 @@ fn log_is_appended_to_configured_outputs_in_zap_json_format() {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    let expected = "taken without effect: --max-wals (the journal reuses its file)";
+    let expected = "ignoring flags that have no effect: --max-wals (the journal reuses its file)";
     assert_eq!(
         (&lines[0]["level"], &lines[0]["msg"]),
         (&"warn".into(), &expected.into())

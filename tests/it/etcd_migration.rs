@@ -288,17 +288,20 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
         );
     };
     let length = intact.len();
-    assert_rejected(&intact[..length - 4096], "snapshot.db: it is cut short");
+    assert_rejected(
+        &intact[..length - 4096],
+        "snapshot.db: the file is truncated",
+    );
     assert_rejected(
         &intact[..length - 1],
-        "snapshot.db: it is damaged: its end is missing",
+        "snapshot.db: the file is damaged: its end is missing",
     );
     let mut flipped = intact.clone();
     flipped[length / 2] ^= 1;
     assert_rejected(&flipped, "it does not match its checksum");
     assert_rejected(
         b"SQLite format 3\0",
-        "no backup of a gatehouse cluster, and no snapshot of etcd",
+        "neither a gatehouse backup nor an etcd snapshot",
     );
     let mut newer = intact[..length - 32].to_vec();
     let version_field = b"storageVersion3.6.0";
@@ -309,7 +312,7 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
     {
         newer[at + version_field.len() - 3] = b'7';
     }
-    assert_rejected(&newer, "etcd 3.7.0 wrote it");
+    assert_rejected(&newer, "the snapshot was written by etcd 3.7.0");
     let leftovers: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
     assert!(leftovers.is_empty(), "{leftovers:?}");
 }

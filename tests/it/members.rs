@@ -212,7 +212,7 @@ fn member_that_was_not_added_cannot_join() {
     assert_eq!(cluster.members[1].wait_for_exit().code(), Some(1));
     let log = cluster.members[1].log();
     assert!(
-        log.contains("the cluster has no member with the peer URL"),
+        log.contains("the cluster has no member with the peer address"),
         "{log}"
     );
 }

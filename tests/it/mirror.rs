@@ -248,8 +248,9 @@ fn mirror_resyncs_all_keys_after_source_compacts_past_its_position() {
         let flags = [ROOT, "--prefix=/app/", "--overwrite"];
         if to == &etcd {
             let without_overwrite = MirrorProcess::start(from, to, &flags[..2]);
-            without_overwrite
-                .assert_fails_with("there are such keys already; --overwrite makes them equal");
+            without_overwrite.assert_fails_with(
+                "keys with this prefix already exist; use --overwrite to replace them",
+            );
         }
         let root = block_on(as_root(from));
         block_on(fill(&root, 0..300, "1"));
@@ -369,8 +370,9 @@ fn mirror_exits_on_permanent_errors() {
     root.with_user("root:new")
         .run("put gatehouse-mirror/ mine")
         .assert_stdout("OK\n");
-    copy(&to, &["--from-user=root:rootpw", "--to-user=root:new"])
-        .assert_fails_with("the key gatehouse-mirror/ is not the position of this copy");
+    copy(&to, &["--from-user=root:rootpw", "--to-user=root:new"]).assert_fails_with(
+        "the key gatehouse-mirror/ does not hold a valid position for this mirror",
+    );
 }
 
 /// After a mirror has run in the opposite direction, resuming the original one must not overwrite newer writes with
@@ -394,7 +396,7 @@ fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
     copy(&other, &one, &["--overwrite"]);
     set(&other, "3");
     MirrorProcess::start(&one, &other, &[])
-        .assert_fails_with("its keys have been copied to --from since");
+        .assert_fails_with("its keys have since been mirrored back to --from");
     let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);
@@ -437,5 +439,5 @@ fn mirror_detects_restored_source_whose_revision_has_caught_up() {
     set("new");
     set("newer");
     MirrorProcess::start(&source, &target, &[])
-        .assert_fails_with("or of an earlier state of this one");
+        .assert_fails_with("or of a different history of the source");
 }

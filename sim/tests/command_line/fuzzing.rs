@@ -49,11 +49,11 @@ fn failing_generated_plan_is_saved_and_replays_without_a_seed_argument() {
 const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
-    "a member had not heard that authentication is on",
-    "a member had not heard that the password was changed",
-    "a check combined a user's roles and their permissions from different moments",
+    "a member used an outdated auth setting or guest role",
+    "a member used an outdated password",
+    "a check combined a user's roles and their permissions from different states",
     "a change of a user or a role was overwritten by a concurrent one",
-    "a watch went on after its permission was revoked",
+    "a watch continued after its permission was revoked",
 ];
 
 #[test]
@@ -81,7 +81,7 @@ fn invalid_arguments_for_generated_plans_exit_2() {
     let rows: [(&[&str], &str); 7] = [
         (
             &["fuzz"],
-            "say which seeds (--seeds A..B or --seed N), or for how long (--minutes M)",
+            "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)",
         ),
         (
             &["fuzz", "--seed", "1", "--profile", "disc"],
@@ -89,7 +89,7 @@ fn invalid_arguments_for_generated_plans_exit_2() {
         ),
         (
             &["replay", SINGLE, "--profile", "disk"],
-            "--profile belongs to a bare seed; a plan file says everything",
+            "--profile requires a seed as the argument, not a plan file",
         ),
         (&["fuzz", "--minutes", "soon"], "invalid float"),
         (
@@ -171,7 +171,7 @@ fn second_fuzz_session_on_a_locked_results_file_exits_2() {
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
     first.lock().unwrap();
-    let reason = "fuzz-default.runs.jsonl: another session writes its results there";
+    let reason = "fuzz-default.runs.jsonl: locked by another fuzz session";
     for more in [&["--format", "json"][..], &["--resume"]] {
         let fuzz = [&["fuzz", "--seed", "1"], more].concat();
         assert_rejected(report.path(), &fuzz, reason);
@@ -203,7 +203,7 @@ fn fuzz_saves_its_results_and_exits_0_on_sigint() {
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert!(
-        stderr(&output).contains("the same command with --resume goes on"),
+        stderr(&output).contains("run the same command with --resume to continue"),
         "{}",
         stderr(&output)
     );

@@ -14,7 +14,7 @@ fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
     let stale = format!("{EXAMPLES}/stale-read.edn");
     let inferred = simulate(report.path(), &["check", &stale]);
     assert_eq!(inferred.status.code(), Some(1), "{}", stderr(&inferred));
-    let said = format!("{stale}: EDN, taken for register, 4 calls: violation LIN: ");
+    let said = format!("{stale}: EDN, detected as register, 4 calls: violation LIN: ");
     assert!(
         stdout(&inferred).starts_with(&said),
         "{}",
@@ -37,7 +37,7 @@ fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
     assert_eq!(line["model"], "cas-register");
     assert_eq!(line["verdict"], "violation");
     assert_eq!(line["ops"], 4);
-    let refused = format!("{stale}:2:32: the model kv does not know `:write`");
+    let refused = format!("{stale}:2:32: the model kv does not support `:write`");
     assert_rejected(report.path(), &["check", "--model", "kv", &stale], &refused);
     let unknown = "there is no such model, only register, cas-register, kv";
     assert_rejected(
@@ -59,7 +59,11 @@ fn check_handles_many_paths_and_exits_with_the_worst_result() {
     let history = report.path().join("single-member-1.jsonl");
     let history = history.to_str().unwrap();
     let arguments = ["check", "--model", "kv", history];
-    assert_rejected(report.path(), &arguments, "judged without --model");
+    assert_rejected(
+        report.path(),
+        &arguments,
+        "--model cannot be used with a history in Gatehouse's own JSON lines format",
+    );
     // An unreadable file is reported, and the remaining files are still checked.
     let broken = report.path().join("broken.edn");
     std::fs::write(&broken, "{:process 0\n :type}").unwrap();
@@ -100,11 +104,12 @@ fn check_reads_a_history_from_a_pipe() {
 fn check_distinguishes_stuck_completed_and_old_format_histories() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
-    let unknown_end_note = "whether all went on";
-    for (limit_ms, code, expected) in [
-        (60_000, 0, ": ok"),
-        (100, 3, ": stuck P17: the run was not over"),
-    ] {
+    let unknown_end_note = "whether the cluster recovered after the faults";
+    let stuck = ": stuck P17: progress or expiry was not on time
+    property: P17 (liveness and expiry)
+    expected: the cluster recovers after faults, and tokens, leases and old revisions expire on time
+    observed: the run was not over";
+    for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 3, stuck)] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
         let limited = text.replacen(
             "version = 1",

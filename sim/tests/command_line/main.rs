@@ -303,7 +303,7 @@ fn scenarios_are_listed_and_exported_without_overwriting_modified_files() {
     std::fs::write(&exported, "changed").unwrap();
     let refused = simulate(report.path(), &export);
     assert_eq!(refused.status.code(), Some(2));
-    let reason = "token-lag.toml: File exists (os error 17), and says something else";
+    let reason = "token-lag.toml: File exists (os error 17), and has different contents";
     assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
     assert_eq!(std::fs::read_to_string(&exported).unwrap(), "changed");
 }
@@ -361,23 +361,23 @@ fn corrupt_history_exits_2_and_reports_the_error_position() {
         (
             "cut in a line",
             whole[..whole.len() / 2].to_vec(),
-            "the file ends within this line",
+            "the file is truncated in the middle of this line",
         ),
         (
             "cut between lines",
             lines[..last / 2].concat(),
-            "the last line is missing",
+            "the last line, with the number of events, is missing",
         ),
         (
             "without its end",
             lines[..last].concat(),
-            "the last line is missing",
+            "the last line, with the number of events, is missing",
         ),
         ("header not first", swapped(0, 1), ":1:"),
         (
             "end not last",
             swapped(last - 1, last),
-            "the file says that it has",
+            "the last line declares",
         ),
         (
             "first and last event",
@@ -392,7 +392,7 @@ fn corrupt_history_exits_2_and_reports_the_error_position() {
                 lines[last],
             ]
             .concat(),
-            "the file says that it has",
+            "the last line declares",
         ),
         (
             "binary",
@@ -515,7 +515,7 @@ fn closed_or_full_stdout_exits_2() {
     let history = report.path().join("single-member-1.jsonl");
     for arguments in COMMANDS_WITH_OUTPUT {
         for (redirection, reason) in [
-            (">&-", "stdout is closed, so that no result could be told"),
+            (">&-", "cannot print results: stdout is closed"),
             (">/dev/full", "No space left on device"),
         ] {
             let direct = command(report.path(), arguments);

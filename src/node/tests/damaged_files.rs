@@ -450,7 +450,10 @@ fn store_or_commit_counter_without_its_counterpart_is_rejected() {
     ));
     without.remove(COMMITS);
     let text = open_error(&without).to_string();
-    assert!(text.contains("there is a journal, but the store"), "{text}");
+    assert!(
+        text.contains("a journal exists but its store is missing"),
+        "{text}"
+    );
     let mut without = states.stopped.clone();
     without.remove(COMMITS);
     let missing = StorageError::Uncounted { what: "missing" };

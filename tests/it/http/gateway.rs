@@ -250,7 +250,7 @@ fn certificate_cn_does_not_authenticate_json_calls() {
     set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));
     let url = format!("{}/v3/kv/range", cluster.members[0].client_url());
     for (name, expected) in [
-        ("alice", "is no identity for requests over HTTP"),
+        ("alice", "cannot authenticate requests over HTTP"),
         ("nameless", "etcdserver: user name is empty"),
     ] {
         let authority = format!("{TLS_DIR}/ca.crt");

@@ -160,7 +160,12 @@ fn stale_read_and_never_written_value_violate_linearizability() {
     let second = script.execute("a", 1, None, put("x", "2"));
     let read = script.read_at("b", 2, None, get("x"), before);
     let history = client_history(script);
-    assert_violates(&history, "LIN", &[second, read], &["had ended before"]);
+    assert_violates(
+        &history,
+        "LIN",
+        &[second, read],
+        &["returned before that call was sent"],
+    );
     assert!(first < second);
 
     let mut history = history;
@@ -323,7 +328,7 @@ fn violation_states_whether_it_is_visible_to_clients() {
     script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
     assert_explains(
         &script.history(),
-        &["the clients' answers alone also show a mistake"],
+        &["visible to clients: no order explains the answers of"],
     );
 
     // Clients cannot observe that the members' digests differ.

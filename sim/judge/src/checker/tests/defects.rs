@@ -86,8 +86,7 @@ fn token_disagreement_is_described_in_the_message() {
     let words = format!("n1 and n3 differ at index {refresh}: tokens `{login}` and `none`");
     assert_violates(&none, "P9", &[], &[&words]);
     let more = on_member_3(expiry, |tokens| tokens[0].refresh_count = 2);
-    let words =
-        format!("tokens `{login} with 1 report of use` and `{login} with 2 reports of use`");
+    let words = format!("tokens `{login} with 1 refresh` and `{login} with 2 refreshes`");
     assert_violates(&more, "P9", &[], &[&words]);
 }
 
@@ -276,7 +275,7 @@ fn inconsistent_event_sequence_is_undecided() {
         ),
         (
             vec![invoke(1), end(1), invoke(2), proposed(1), proposed(2)],
-            "request id 9 stands for call 1 and for call 2",
+            "request id 9 is used by both call 1 and call 2",
         ),
     ];
     for (whats, expected) in rows {
@@ -297,10 +296,7 @@ fn member_record_that_contradicts_other_events_is_undecided() {
             *member = 2;
         }
     }
-    assert_undecided(
-        &history,
-        "n2 says that it took call 1, which was sent to n1",
-    );
+    assert_undecided(&history, "n2 reports handling call 1, which was sent to n1");
     let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what
@@ -315,7 +311,7 @@ fn member_record_that_contradicts_other_events_is_undecided() {
     }
     assert_undecided(
         &history,
-        "index 2 speaks of the token of index 1, where no login was applied",
+        "entry 2 refers to the token of index 1, but no login was applied at that index",
     );
 }
 

@@ -309,5 +309,5 @@ fn token_from_a_call_that_is_not_a_login_is_undecided() {
     let code = "Unauthenticated".into();
     let outcome = Outcome::Refused { code, message };
     script.push(What::Return { call, outcome });
-    assert_undecided(&script.history(), "which is no login");
+    assert_undecided(&script.history(), "which is not a login");
 }
