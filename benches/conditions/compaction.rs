@@ -15,8 +15,8 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// A revision at which the versions written by the first transaction are obsolete, but few others are.
-const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
+/// Revision below which about 20,000 versions are obsolete: enough for their compaction to sync the store.
+const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let setup = RelayedClusterConfig {
@@ -26,8 +26,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let cluster = RelayedCluster::start(program, setup);
     let client = cluster.client(cluster.wait_for_leader().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
-    // The first sync of the store after the bulk load flushes everything that the load left in memory, however small
-    // the compaction is. A small compaction triggers that sync here, so that it is reported separately.
+    // The first sync of the store after the bulk load writes all pages that the load left unsynced, whatever triggers it.
+    // A small compaction triggers it here, so that the two costs are reported separately.
     let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
     let (longest, duration) = compact(&cluster, revision).await;
