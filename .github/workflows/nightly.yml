@@ -20,18 +20,18 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        share: [1, 2, 3, 4]
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.share }}/4"
+      - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: share-${{ matrix.share }}
+          name: shard-${{ matrix.shard }}
           path: |
             reports/nightly
             scenarios/found
@@ -59,13 +59,13 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/download-artifact@v4
         with:
-          pattern: share-*
-          path: shares
+          pattern: shard-*
+          path: shards
           merge-multiple: true
-      - run: bash .ci/nightly sum shares/reports/nightly
+      - run: bash .ci/nightly sum shards/reports/nightly
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: report
-          path: shares/reports/nightly
+          path: shards/reports/nightly
           retention-days: 30

@@ -15,22 +15,22 @@ class Etcdctl:
     def at_one_member(self) -> "Etcdctl":
         return Etcdctl(self.program, self.endpoints.split(",")[0], self.user)
 
-    def command(self, *words: str) -> list[str]:
+    def command(self, *args: str) -> list[str]:
         user = [f"--user={self.user}:{self.user}pw"] if self.user else []
         # On a busy machine a login may take longer than the client's default timeout of two seconds.
-        patience = ["--dial-timeout=30s", "--command-timeout=30s"]
-        return [self.program, f"--endpoints={self.endpoints}", *patience, *user, *words]
+        timeouts = ["--dial-timeout=30s", "--command-timeout=30s"]
+        return [self.program, f"--endpoints={self.endpoints}", *timeouts, *user, *args]
 
-    def run(self, *words: str) -> subprocess.CompletedProcess:
-        return subprocess.run(self.command(*words), capture_output=True, text=True, timeout=60)
+    def run(self, *args: str) -> subprocess.CompletedProcess:
+        return subprocess.run(self.command(*args), capture_output=True, text=True, timeout=60)
 
-    def says(self, *words: str) -> str:
+    def output(self, *args: str) -> str:
         """Runs the command and returns its standard output. Raises AssertionError if the command fails."""
-        answer = self.run(*words)
-        if answer.returncode != 0:
-            raise AssertionError(f"{self}: {words} exited with {answer.returncode}: {answer.stdout}{answer.stderr}")
-        return answer.stdout
+        result = self.run(*args)
+        if result.returncode != 0:
+            raise AssertionError(f"{self}: {args} exited with {result.returncode}: {result.stdout}{result.stderr}")
+        return result.stdout
 
-    def start(self, *words: str) -> subprocess.Popen:
+    def start(self, *args: str) -> subprocess.Popen:
         """Starts a command that runs until it is interrupted, and returns its process."""
-        return subprocess.Popen(self.command(*words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return subprocess.Popen(self.command(*args), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

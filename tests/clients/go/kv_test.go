@@ -10,14 +10,14 @@ import (
 )
 
 func pairs(found []*mvccpb.KeyValue) (pairs []string) {
-	for _, each := range found {
-		pairs = append(pairs, string(each.Key)+"="+string(each.Value))
+	for _, kv := range found {
+		pairs = append(pairs, string(kv.Key)+"="+string(kv.Value))
 	}
 	return pairs
 }
 
 func TestPutGetDelete(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	first, err := client.Put(ctx, "app/kv/a", "1")
 	must(t, "put", err)
 	for _, pair := range [][2]string{{"app/kv/b", "2"}, {"app/kv/c", "3"}} {
@@ -26,49 +26,49 @@ func TestPutGetDelete(t *testing.T) {
 	}
 	second, err := client.Put(ctx, "app/kv/a", "4", clientv3.WithPrevKV())
 	must(t, "put again", err)
-	expect(t, "value before", string(second.PrevKv.Value), "1")
+	expect(t, "previous value", string(second.PrevKv.Value), "1")
 
-	for _, ask := range []struct {
+	for _, query := range []struct {
 		what    string
 		key     string
 		options []clientv3.OpOption
 		want    []string
 	}{
 		{"one key", "app/kv/a", nil, []string{"app/kv/a=4"}},
-		{"no key", "app/kv/none", nil, nil},
+		{"a missing key", "app/kv/none", nil, nil},
 		{"an older revision", "app/kv/a", []clientv3.OpOption{clientv3.WithRev(first.Header.Revision)}, []string{"app/kv/a=1"}},
 		{"a prefix", "app/kv/", []clientv3.OpOption{clientv3.WithPrefix()}, []string{"app/kv/a=4", "app/kv/b=2", "app/kv/c=3"}},
 		{"a range", "app/kv/a", []clientv3.OpOption{clientv3.WithRange("app/kv/c")}, []string{"app/kv/a=4", "app/kv/b=2"}},
 		{"keys only", "app/kv/b", []clientv3.OpOption{clientv3.WithKeysOnly()}, []string{"app/kv/b="}},
-		{"the newest", "app/kv/", clientv3.WithLastRev(), []string{"app/kv/a=4"}},
-		{"the oldest", "app/kv/", clientv3.WithFirstCreate(), []string{"app/kv/a=4"}},
+		{"the last modified key", "app/kv/", clientv3.WithLastRev(), []string{"app/kv/a=4"}},
+		{"the first created key", "app/kv/", clientv3.WithFirstCreate(), []string{"app/kv/a=4"}},
 		{
-			"values downwards", "app/kv/",
+			"sorted by descending value", "app/kv/",
 			[]clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend)},
 			[]string{"app/kv/a=4", "app/kv/c=3", "app/kv/b=2"},
 		},
 		{
-			"what changed since", "app/kv/",
+			"a minimum mod revision", "app/kv/",
 			[]clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithMinModRev(second.Header.Revision)},
 			[]string{"app/kv/a=4"},
 		},
 	} {
-		answer, err := client.Get(ctx, ask.key, ask.options...)
-		must(t, ask.what, err)
-		expect(t, ask.what, pairs(answer.Kvs), ask.want)
+		response, err := client.Get(ctx, query.key, query.options...)
+		must(t, query.what, err)
+		expect(t, query.what, pairs(response.Kvs), query.want)
 	}
 
 	page, err := client.Get(ctx, "app/kv/", clientv3.WithPrefix(), clientv3.WithLimit(2))
-	must(t, "a page", err)
-	expect(t, "keys, more and count of a page", []any{len(page.Kvs), page.More, page.Count}, []any{2, true, int64(3)})
+	must(t, "get with a limit", err)
+	expect(t, "number of keys, More and Count with a limit", []any{len(page.Kvs), page.More, page.Count}, []any{2, true, int64(3)})
 
 	deleted, err := client.Delete(ctx, "app/kv/", clientv3.WithPrefix(), clientv3.WithPrevKV())
 	must(t, "delete", err)
-	expect(t, "what was deleted", pairs(deleted.PrevKvs), []string{"app/kv/a=4", "app/kv/b=2", "app/kv/c=3"})
+	expect(t, "deleted keys", pairs(deleted.PrevKvs), []string{"app/kv/a=4", "app/kv/b=2", "app/kv/c=3"})
 }
 
-func TestStrangerTouchesNothing(t *testing.T) {
-	ctx, writer, stranger := patient(t), as(t, "writer"), as(t, "stranger")
+func TestRequestsWithoutPermissionAreDenied(t *testing.T) {
+	ctx, writer, otherUser := testContext(t), loginAs(t, "writer"), loginAs(t, "stranger")
 	_, err := writer.Put(ctx, "app/kept", "mine")
 	must(t, "put", err)
 	for what, call := range map[string]clientv3.Op{
@@ -80,14 +80,14 @@ func TestStrangerTouchesNothing(t *testing.T) {
 			clientv3.OpPut("other/kept", "theirs"), clientv3.OpPut("app/kept", "theirs"),
 		}, nil),
 	} {
-		if _, err := stranger.Do(ctx, call); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Errorf("%s by a stranger: got %v, want %v", what, err, rpctypes.ErrPermissionDenied)
+		if _, err := otherUser.Do(ctx, call); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Errorf("%s without permission: got %v, want %v", what, err, rpctypes.ErrPermissionDenied)
 		}
 	}
 	kept, err := writer.Get(ctx, "app/kept")
 	must(t, "get", err)
-	expect(t, "what the stranger left", pairs(kept.Kvs), []string{"app/kept=mine"})
-	theirs, err := stranger.Get(ctx, "other/kept")
+	expect(t, "key after the denied requests", pairs(kept.Kvs), []string{"app/kept=mine"})
+	partial, err := otherUser.Get(ctx, "other/kept")
 	must(t, "get", err)
-	expect(t, "the refused transaction's other half", pairs(theirs.Kvs), []string(nil))
+	expect(t, "permitted write of the denied transaction", pairs(partial.Kvs), []string(nil))
 }

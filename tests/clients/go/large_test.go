@@ -12,7 +12,7 @@ import (
 
 // Values that each fit in a request can be read in a response, and in watch events, larger than the request size limit.
 func TestLargeValues(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	const keys, size = 8, 1 << 20
 	value := string(bytes.Repeat([]byte("x"), size))
 	started, err := client.Get(ctx, "app/large/")

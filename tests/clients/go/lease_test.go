@@ -10,7 +10,7 @@ import (
 )
 
 func TestLeaseExpiryDeletesAttachedKeys(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	lease, err := client.Grant(ctx, 1)
 	must(t, "grant", err)
 	written, err := client.Put(ctx, "app/lease/short", "", clientv3.WithLease(lease.ID))
@@ -24,20 +24,20 @@ func TestLeaseExpiryDeletesAttachedKeys(t *testing.T) {
 
 // A lease that is kept alive survives a restart of each member and outlives its TTL.
 func TestKeptAliveLeaseSurvivesRestarts(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	lease, err := client.Grant(ctx, 5)
 	must(t, "grant", err)
 	_, err = client.Put(ctx, "app/lease/kept", "", clientv3.WithLease(lease.ID))
 	must(t, "put", err)
-	answers, err := client.KeepAlive(ctx, lease.ID)
+	responses, err := client.KeepAlive(ctx, lease.ID)
 	must(t, "keep alive", err)
 	for _, name := range members.Names {
 		must(t, "restart", members.Restart(name))
 		// The client sends a keep-alive every third of the TTL. Drain the buffered responses and wait for one more.
-		for range len(answers) + 1 {
-			answer, open := <-answers
-			if !open || answer.TTL != 5 {
-				t.Fatalf("after the restart of %s: got %v, want a response with the full TTL", name, answer)
+		for range len(responses) + 1 {
+			response, open := <-responses
+			if !open || response.TTL != 5 {
+				t.Fatalf("after the restart of %s: got %v, want a response with the full TTL", name, response)
 			}
 		}
 	}
@@ -48,12 +48,12 @@ func TestKeptAliveLeaseSurvivesRestarts(t *testing.T) {
 }
 
 func TestLeaseRevokeRequiresPermissionOnAttachedKeys(t *testing.T) {
-	ctx, writer, stranger := patient(t), as(t, "writer"), as(t, "stranger")
+	ctx, writer, otherUser := testContext(t), loginAs(t, "writer"), loginAs(t, "stranger")
 	lease, err := writer.Grant(ctx, 600)
 	must(t, "grant", err)
 	_, err = writer.Put(ctx, "app/lease/mine", "", clientv3.WithLease(lease.ID))
 	must(t, "put", err)
-	if _, err := stranger.Revoke(ctx, lease.ID); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+	if _, err := otherUser.Revoke(ctx, lease.ID); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Fatalf("revoke a lease without permission on its keys: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
 	all, err := writer.Leases(ctx)
@@ -61,7 +61,7 @@ func TestLeaseRevokeRequiresPermissionOnAttachedKeys(t *testing.T) {
 	expect(t, "the lease is listed", slices.Contains(all.Leases, clientv3.LeaseStatus{ID: lease.ID}), true)
 	_, err = writer.Revoke(ctx, lease.ID)
 	must(t, "revoke", err)
-	gone, err := writer.Get(ctx, "app/lease/mine")
+	remaining, err := writer.Get(ctx, "app/lease/mine")
 	must(t, "get", err)
-	expect(t, "keys left after the revoke", pairs(gone.Kvs), []string(nil))
+	expect(t, "keys left after the revoke", pairs(remaining.Kvs), []string(nil))
 }

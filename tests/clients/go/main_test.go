@@ -29,9 +29,9 @@ func TestMain(m *testing.M) {
 		fmt.Sprintf("--auth-token-ttl=%d", int(tokenTTL.Seconds())), "--bcrypt-cost=4"))
 }
 
-// as returns a client logged in as user. The client connects to the given endpoints, or to all members if none are
+// loginAs returns a client logged in as user. The client connects to the given endpoints, or to all members if none are
 // given.
-func as(t *testing.T, user string, endpoints ...string) *clientv3.Client {
+func loginAs(t *testing.T, user string, endpoints ...string) *clientv3.Client {
 	t.Helper()
 	config := members.Config(user)
 	if len(endpoints) > 0 {
@@ -43,9 +43,9 @@ func as(t *testing.T, user string, endpoints ...string) *clientv3.Client {
 	return client
 }
 
-// patient returns a context with the timeout for a whole test.
-func patient(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), cluster.Patience)
+// testContext returns a context with the timeout for a whole test.
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), cluster.TestTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -29,8 +29,8 @@ func serve(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// answering calls the service once and returns the address of the server that responded.
-func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) string {
+// respondingServer calls the service once and returns the address of the server that responded.
+func respondingServer(ctx context.Context, t *testing.T, connection *grpc.ClientConn) string {
 	t.Helper()
 	var from peer.Peer
 	_, err := grpc_health_v1.NewHealthClient(connection).
@@ -41,7 +41,7 @@ func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) s
 
 // Servers register under the name of a service, and the resolver tracks them as they are added and removed.
 func TestResolverTracksEndpointChanges(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	registry, err := endpoints.NewManager(client, service)
 	must(t, "endpoint manager", err)
 	first, second := serve(t), serve(t)
@@ -49,7 +49,7 @@ func TestResolverTracksEndpointChanges(t *testing.T) {
 	must(t, "grant", err)
 	must(t, "add", registry.AddEndpoint(ctx, service+"/first", endpoints.Endpoint{Addr: first}, clientv3.WithLease(lease.ID)))
 
-	builder, err := resolver.NewBuilder(as(t, "writer"))
+	builder, err := resolver.NewBuilder(loginAs(t, "writer"))
 	must(t, "resolver", err)
 	connection, err := grpc.NewClient("etcd:///"+service,
 		grpc.WithResolvers(builder),
@@ -57,10 +57,10 @@ func TestResolverTracksEndpointChanges(t *testing.T) {
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`))
 	must(t, "connection", err)
 	t.Cleanup(func() { connection.Close() })
-	expect(t, "responding server", answering(ctx, t, connection), first)
+	expect(t, "responding server", respondingServer(ctx, t, connection), first)
 
 	must(t, "add", registry.AddEndpoint(ctx, service+"/second", endpoints.Endpoint{Addr: second}))
-	for answering(ctx, t, connection) != second {
+	for respondingServer(ctx, t, connection) != second {
 	}
 	listed, err := registry.List(ctx)
 	must(t, "list", err)
@@ -69,6 +69,6 @@ func TestResolverTracksEndpointChanges(t *testing.T) {
 	// Calls are balanced round-robin, so two consecutive responses from one server show that the other was removed.
 	_, err = client.Revoke(ctx, lease.ID)
 	must(t, "revoke", err)
-	for answering(ctx, t, connection) != second || answering(ctx, t, connection) != second {
+	for respondingServer(ctx, t, connection) != second || respondingServer(ctx, t, connection) != second {
 	}
 }

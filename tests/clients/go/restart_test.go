@@ -29,22 +29,22 @@ func create(ctx context.Context, client *clientv3.Client, key string) error {
 	}
 }
 
-// withoutLeader lists the errors that a login can return during a leader election.
-var withoutLeader = []error{
+// electionErrors lists the errors that a login can return during a leader election.
+var electionErrors = []error{
 	rpctypes.ErrLeaderChanged, rpctypes.ErrNoLeader, rpctypes.ErrTimeout, rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrTimeoutDueToConnectionLost,
 }
 
-// follow yields the keys written under prefix, starting at revision. The client logs in again for each new stream and
-// closes the watch if that login fails, so follow then resumes after the last event that it received.
-func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix string, revision int64) iter.Seq[string] {
+// watchKeys yields the keys written under prefix, starting at revision. The client logs in again for each new stream and
+// closes the watch if that login fails, so watchKeys then resumes after the last event that it received.
+func watchKeys(ctx context.Context, t *testing.T, client *clientv3.Client, prefix string, revision int64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for ctx.Err() == nil {
-			for answer := range client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(revision)) {
-				if err := answer.Err(); err != nil && !slices.Contains(withoutLeader, err) {
+			for response := range client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(revision)) {
+				if err := response.Err(); err != nil && !slices.Contains(electionErrors, err) {
 					t.Errorf("watch: %v", err)
 					return
 				}
-				for _, event := range answer.Events {
+				for _, event := range response.Events {
 					revision = event.Kv.ModRevision + 1
 					if !yield(string(event.Kv.Key)) {
 						return
@@ -59,7 +59,7 @@ func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix s
 // Each member is killed and restarted while keys are written. The watch must deliver every key exactly once and in
 // order, on any member that serves it.
 func TestWatchMissesNoEventsAcrossRestarts(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	before, err := client.Get(ctx, "app/restarts/")
 	must(t, "get", err)
 
@@ -90,7 +90,7 @@ func TestWatchMissesNoEventsAcrossRestarts(t *testing.T) {
 	t.Cleanup(func() { <-restarted })
 
 	number := 0
-	for key := range follow(ctx, t, client, "app/restarts/", before.Header.Revision+1) {
+	for key := range watchKeys(ctx, t, client, "app/restarts/", before.Header.Revision+1) {
 		if key == fmt.Sprintf("app/restarts/%06d true", number) {
 			break
 		}
@@ -103,16 +103,16 @@ func TestWatchMissesNoEventsAcrossRestarts(t *testing.T) {
 // With only one of three members running, a call made with WithRequireLeader fails with ErrNoLeader. A watch without
 // that option stays open until there is a leader again.
 func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
+	ctx, client := testContext(t), loginAs(t, "writer", members.Endpoints[0])
 	restart := func() {
 		for _, name := range members.Names[1:] {
 			must(t, "restart", members.Restart(name))
 		}
 	}
-	demanding := client.Watch(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithCreatedNotify())
-	next(t, demanding)
-	waiting := client.Watch(ctx, "app/leader", clientv3.WithCreatedNotify())
-	next(t, waiting)
+	leaderWatch := client.Watch(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithCreatedNotify())
+	next(t, leaderWatch)
+	plainWatch := client.Watch(ctx, "app/leader", clientv3.WithCreatedNotify())
+	next(t, plainWatch)
 	for _, name := range members.Names[1:] {
 		must(t, "kill", members.Kill(name))
 	}
@@ -123,9 +123,9 @@ func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
 	})
 	_, err := client.Get(ctx, "app/leader", clientv3.WithSerializable())
 	must(t, "serializable get without a leader", err)
-	answer := <-demanding
-	if !errors.Is(answer.Err(), rpctypes.ErrNoLeader) {
-		t.Fatalf("watch without a leader: got %v, want %v", answer.Err(), rpctypes.ErrNoLeader)
+	response := <-leaderWatch
+	if !errors.Is(response.Err(), rpctypes.ErrNoLeader) {
+		t.Fatalf("watch without a leader: got %v, want %v", response.Err(), rpctypes.ErrNoLeader)
 	}
 	_, err = client.Get(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithSerializable())
 	if !errors.Is(err, rpctypes.ErrNoLeader) {
@@ -134,5 +134,5 @@ func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
 
 	restart()
 	must(t, "write", create(ctx, client, "app/leader"))
-	expect(t, "events on the watch that did not require a leader", len(next(t, waiting).Events), 1)
+	expect(t, "events on the watch that did not require a leader", len(next(t, plainWatch).Events), 1)
 }

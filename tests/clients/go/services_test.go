@@ -16,7 +16,7 @@ import (
 )
 
 // post calls the server's Lock or Election service over HTTP. The Go client does not use these services.
-func post(ctx context.Context, token, path string, request map[string]any, answer any) error {
+func post(ctx context.Context, token, path string, request map[string]any, result any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -26,15 +26,15 @@ func post(ctx context.Context, token, path string, request map[string]any, answe
 		return err
 	}
 	call.Header.Set("Authorization", token)
-	answered, err := http.DefaultClient.Do(call)
+	response, err := http.DefaultClient.Do(call)
 	if err != nil {
 		return err
 	}
-	defer answered.Body.Close()
-	if answered.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, answered.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", path, response.Status)
 	}
-	return json.NewDecoder(answered.Body).Decode(answer)
+	return json.NewDecoder(response.Body).Decode(result)
 }
 
 // waitForQueue waits until the queue of a lock or an election has the given length.
@@ -52,7 +52,7 @@ func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, na
 // A lock taken through the Lock service and a lock taken with the Go client's Mutex exclude each other.
 func TestLockServiceInteroperatesWithClientMutex(t *testing.T) {
 	const name = "app/services/lock"
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
 	must(t, "log in", err)
 	lease, err := client.Grant(ctx, 600)
@@ -85,15 +85,15 @@ func TestLockServiceInteroperatesWithClientMutex(t *testing.T) {
 // Candidates that use the Election service and candidates that use the Go client take part in the same election.
 func TestElectionServiceInteroperatesWithClientElection(t *testing.T) {
 	const name = "app/services/election"
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
 	must(t, "log in", err)
 	lease, err := client.Grant(ctx, 600)
 	must(t, "grant", err)
 
-	var won struct{ Leader map[string]any }
+	var campaign struct{ Leader map[string]any }
 	request := map[string]any{"name": []byte(name), "lease": int64(lease.ID), "value": []byte("service")}
-	must(t, "campaign through the service", post(ctx, login.Token, "election/campaign", request, &won))
+	must(t, "campaign through the service", post(ctx, login.Token, "election/campaign", request, &campaign))
 	election := concurrency.NewElection(session(t, client), name)
 	leader, err := election.Leader(ctx)
 	must(t, "leader", err)
@@ -102,7 +102,7 @@ func TestElectionServiceInteroperatesWithClientElection(t *testing.T) {
 	elected := make(chan error, 1)
 	go func() { elected <- election.Campaign(ctx, "client") }()
 	waitForQueue(ctx, t, client, name, 2)
-	must(t, "resign through the service", post(ctx, login.Token, "election/resign", map[string]any{"leader": won.Leader}, &struct{}{}))
+	must(t, "resign through the service", post(ctx, login.Token, "election/resign", map[string]any{"leader": campaign.Leader}, &struct{}{}))
 	must(t, "campaign", <-elected)
 	var seen struct{ KV struct{ Value []byte } }
 	must(t, "leader", post(ctx, login.Token, "election/leader", map[string]any{"name": []byte(name)}, &seen))

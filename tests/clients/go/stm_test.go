@@ -12,7 +12,7 @@ import (
 
 // Concurrent transfers between a few accounts must preserve the total balance.
 func TestSTMTransfersPreserveTotalBalance(t *testing.T) {
-	const accounts, each, workers, transfers = 4, 100, 4, 25
+	const accounts, initialBalance, workers, transfers = 4, 100, 4, 25
 	account := func(number int) string { return fmt.Sprintf("app/stm/%d", number%accounts) }
 	for name, isolation := range map[string]concurrency.Isolation{
 		"snapshot":     concurrency.SerializableSnapshot,
@@ -21,9 +21,9 @@ func TestSTMTransfersPreserveTotalBalance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			// All workers use the same member. Every read after the first in a transaction is serializable, and could be stale
 			// on another member.
-			ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
+			ctx, client := testContext(t), loginAs(t, "writer", members.Endpoints[0])
 			for number := range accounts {
-				_, err := client.Put(ctx, account(number), strconv.Itoa(each))
+				_, err := client.Put(ctx, account(number), strconv.Itoa(initialBalance))
 				must(t, "put", err)
 			}
 			var group sync.WaitGroup
@@ -31,13 +31,13 @@ func TestSTMTransfersPreserveTotalBalance(t *testing.T) {
 				group.Go(func() {
 					for transfer := range transfers {
 						from, to := account(worker+transfer), account(worker+transfer+1+transfer%(accounts-1))
-						_, err := concurrency.NewSTM(client, func(memory concurrency.STM) error {
+						_, err := concurrency.NewSTM(client, func(stm concurrency.STM) error {
 							for account, change := range map[string]int{from: -1, to: 1} {
-								has, err := strconv.Atoi(memory.Get(account))
+								balance, err := strconv.Atoi(stm.Get(account))
 								if err != nil {
 									return err
 								}
-								memory.Put(account, strconv.Itoa(has+change))
+								stm.Put(account, strconv.Itoa(balance+change))
 							}
 							return nil
 						}, concurrency.WithIsolation(isolation), concurrency.WithAbortContext(ctx))
@@ -52,11 +52,11 @@ func TestSTMTransfersPreserveTotalBalance(t *testing.T) {
 			must(t, "get", err)
 			sum := 0
 			for _, pair := range all.Kvs {
-				has, err := strconv.Atoi(string(pair.Value))
+				balance, err := strconv.Atoi(string(pair.Value))
 				must(t, "balance", err)
-				sum += has
+				sum += balance
 			}
-			expect(t, "sum of all accounts", sum, accounts*each)
+			expect(t, "sum of all accounts", sum, accounts*initialBalance)
 		})
 	}
 }

@@ -13,26 +13,26 @@ import (
 )
 
 func TestUsersAndRoles(t *testing.T) {
-	ctx, root := patient(t), as(t, "root")
-	done := func(_ any, err error) {
+	ctx, root := testContext(t), loginAs(t, "root")
+	mustSucceed := func(_ any, err error) {
 		t.Helper()
-		must(t, "administer", err)
+		must(t, "request as root", err)
 	}
-	done(root.UserAdd(ctx, "guest", cluster.PasswordOf("guest")))
-	done(root.RoleAdd(ctx, "reader"))
-	done(root.RoleGrantPermission(ctx, "reader", "guests/", clientv3.GetPrefixRangeEnd("guests/"), clientv3.PermissionType(clientv3.PermRead)))
-	done(root.Put(ctx, "guests/hello", "welcome"))
+	mustSucceed(root.UserAdd(ctx, "guest", cluster.PasswordOf("guest")))
+	mustSucceed(root.RoleAdd(ctx, "reader"))
+	mustSucceed(root.RoleGrantPermission(ctx, "reader", "guests/", clientv3.GetPrefixRangeEnd("guests/"), clientv3.PermissionType(clientv3.PermRead)))
+	mustSucceed(root.Put(ctx, "guests/hello", "welcome"))
 
-	guest := as(t, "guest")
-	reads := func(want error) {
+	guest := loginAs(t, "guest")
+	expectGet := func(want error) {
 		t.Helper()
 		if _, err := guest.Get(ctx, "guests/hello"); !errors.Is(err, want) {
 			t.Fatalf("get: got %v, want %v", err, want)
 		}
 	}
-	reads(rpctypes.ErrPermissionDenied)
-	done(root.UserGrantRole(ctx, "guest", "reader"))
-	reads(nil)
+	expectGet(rpctypes.ErrPermissionDenied)
+	mustSucceed(root.UserGrantRole(ctx, "guest", "reader"))
+	expectGet(nil)
 	if _, err := guest.Put(ctx, "guests/hello", ""); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Fatalf("put by a reader: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
@@ -42,21 +42,21 @@ func TestUsersAndRoles(t *testing.T) {
 	role, err := guest.RoleGet(ctx, "reader")
 	must(t, "get own role", err)
 	expect(t, "key range of the role", string(role.Perm[0].Key)+" to "+string(role.Perm[0].RangeEnd), "guests/ to guests0")
-	done(root.RoleRevokePermission(ctx, "reader", "guests/", clientv3.GetPrefixRangeEnd("guests/")))
-	reads(rpctypes.ErrPermissionDenied)
+	mustSucceed(root.RoleRevokePermission(ctx, "reader", "guests/", clientv3.GetPrefixRangeEnd("guests/")))
+	expectGet(rpctypes.ErrPermissionDenied)
 
-	for what, refused := range map[string]func() error{
+	for what, call := range map[string]func() error{
 		"add a user":   func() error { _, err := guest.UserAdd(ctx, "friend", "x"); return err },
 		"list users":   func() error { _, err := guest.UserList(ctx); return err },
 		"grant a role": func() error { _, err := guest.UserGrantRole(ctx, "guest", "root"); return err },
 		"disable auth": func() error { _, err := guest.AuthDisable(ctx); return err },
 	} {
-		if err := refused(); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+		if err := call(); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("%s as a guest: got %v, want %v", what, err, rpctypes.ErrPermissionDenied)
 		}
 	}
-	done(root.RoleDelete(ctx, "reader"))
-	done(root.UserDelete(ctx, "guest"))
+	mustSucceed(root.RoleDelete(ctx, "reader"))
+	mustSucceed(root.UserDelete(ctx, "guest"))
 	users, err := root.UserList(ctx)
 	must(t, "list users", err)
 	expect(t, "users", users.Users, []string{"root", "stranger", "writer"})
@@ -66,7 +66,7 @@ func TestUsersAndRoles(t *testing.T) {
 }
 
 func TestPasswordChangeInvalidatesOldPassword(t *testing.T) {
-	ctx, root := patient(t), as(t, "root")
+	ctx, root := testContext(t), loginAs(t, "root")
 	_, err := root.UserAdd(ctx, "changing", "old")
 	must(t, "add user", err)
 	t.Cleanup(func() {
@@ -94,7 +94,7 @@ func TestPasswordChangeInvalidatesOldPassword(t *testing.T) {
 // The client logs in again automatically after its token expires. The test has to sleep rather than poll for the
 // expiry, because using the token would keep it alive.
 func TestIdleClientLogsInAgainAfterTokenExpiry(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	watch := client.Watch(ctx, "app/idle", clientv3.WithCreatedNotify())
 	next(t, watch)
 	time.Sleep(tokenTTL + 2*time.Second)

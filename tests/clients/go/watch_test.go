@@ -12,16 +12,16 @@ import (
 // next returns the next response of a watch. It fails the test if the watch is closed or reports an error.
 func next(t *testing.T, watch clientv3.WatchChan) clientv3.WatchResponse {
 	t.Helper()
-	answer, open := <-watch
+	response, open := <-watch
 	if !open {
 		t.Fatal("the watch channel was closed")
 	}
-	must(t, "watch", answer.Err())
-	return answer
+	must(t, "watch", response.Err())
+	return response
 }
 
 func TestWatchWithOptions(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	first, err := client.Put(ctx, "app/watch/options", "1")
 	must(t, "put", err)
 	watch := client.Watch(ctx, "app/watch/options",
@@ -47,7 +47,7 @@ func TestWatchWithOptions(t *testing.T) {
 }
 
 func TestWatchFromCompactedRevisionFails(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	old, err := client.Put(ctx, "app/watch/compacted", "1")
 	must(t, "put", err)
 	newer, err := client.Put(ctx, "app/watch/compacted", "2")
@@ -56,13 +56,13 @@ func TestWatchFromCompactedRevisionFails(t *testing.T) {
 	if !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Fatalf("compaction by a non-root user: got %v, want %v", err, rpctypes.ErrPermissionDenied)
 	}
-	_, err = as(t, "root").Compact(ctx, newer.Header.Revision, clientv3.WithCompactPhysical())
+	_, err = loginAs(t, "root").Compact(ctx, newer.Header.Revision, clientv3.WithCompactPhysical())
 	must(t, "compact", err)
-	answer := <-client.Watch(ctx, "app/watch/compacted", clientv3.WithRev(old.Header.Revision))
-	if !errors.Is(answer.Err(), rpctypes.ErrCompacted) {
-		t.Fatalf("watch from a compacted revision: got %v, want %v", answer.Err(), rpctypes.ErrCompacted)
+	response := <-client.Watch(ctx, "app/watch/compacted", clientv3.WithRev(old.Header.Revision))
+	if !errors.Is(response.Err(), rpctypes.ErrCompacted) {
+		t.Fatalf("watch from a compacted revision: got %v, want %v", response.Err(), rpctypes.ErrCompacted)
 	}
-	expect(t, "compact revision", answer.CompactRevision, newer.Header.Revision)
+	expect(t, "compact revision", response.CompactRevision, newer.Header.Revision)
 	_, err = client.Get(ctx, "app/watch/compacted", clientv3.WithRev(old.Header.Revision))
 	if !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Fatalf("get at a compacted revision: got %v, want %v", err, rpctypes.ErrCompacted)
@@ -70,7 +70,7 @@ func TestWatchFromCompactedRevisionFails(t *testing.T) {
 }
 
 func TestWatchProgressReachesLatestRevision(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	watch := client.Watch(ctx, "app/watch/quiet", clientv3.WithCreatedNotify())
 	next(t, watch)
 	written, err := client.Put(ctx, "app/watch/elsewhere", "")
@@ -87,10 +87,10 @@ func TestWatchProgressReachesLatestRevision(t *testing.T) {
 }
 
 func TestWatchWithoutPermissionIsDenied(t *testing.T) {
-	ctx, stranger := patient(t), as(t, "stranger")
-	answer := <-stranger.Watch(ctx, "app/", clientv3.WithPrefix())
+	ctx, otherUser := testContext(t), loginAs(t, "stranger")
+	response := <-otherUser.Watch(ctx, "app/", clientv3.WithPrefix())
 	// The client exposes this error only as text, so errors.Is cannot match it.
-	if answer.Err() == nil || !strings.Contains(answer.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
-		t.Fatalf("watch without permission: got %v, want %v", answer.Err(), rpctypes.ErrPermissionDenied)
+	if response.Err() == nil || !strings.Contains(response.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
+		t.Fatalf("watch without permission: got %v, want %v", response.Err(), rpctypes.ErrPermissionDenied)
 	}
 }

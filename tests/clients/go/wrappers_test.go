@@ -13,13 +13,13 @@ import (
 
 // The client's namespace package confines keys and watches to a prefix.
 func TestNamespace(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
-	within := namespace.NewKV(client, "app/namespace/")
+	ctx, client := testContext(t), loginAs(t, "writer")
+	namespaced := namespace.NewKV(client, "app/namespace/")
 	watch := namespace.NewWatcher(client, "app/namespace/").Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	next(t, watch)
-	_, err := within.Put(ctx, "key", "value")
+	_, err := namespaced.Put(ctx, "key", "value")
 	must(t, "put", err)
-	all, err := within.Get(ctx, "", clientv3.WithPrefix())
+	all, err := namespaced.Get(ctx, "", clientv3.WithPrefix())
 	must(t, "get", err)
 	expect(t, "keys in the namespace", pairs(all.Kvs), []string{"key=value"})
 	expect(t, "event key in the namespace", string(next(t, watch).Events[0].Kv.Key), "key")
@@ -27,11 +27,11 @@ func TestNamespace(t *testing.T) {
 
 // The leasing package caches reads in the client. A cached key is invalidated before another client writes it.
 func TestLeasing(t *testing.T) {
-	ctx := patient(t)
+	ctx := testContext(t)
 	open := func() clientv3.KV {
-		cached, end, err := leasing.NewKV(as(t, "writer"), "app/leasing/", concurrency.WithTTL(5))
+		cached, closeKV, err := leasing.NewKV(loginAs(t, "writer"), "app/leasing/", concurrency.WithTTL(5))
 		must(t, "leasing", err)
-		t.Cleanup(end)
+		t.Cleanup(closeKV)
 		return cached
 	}
 	first, second := open(), open()
@@ -47,14 +47,14 @@ func TestLeasing(t *testing.T) {
 }
 
 func TestMirror(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	_, err := client.Put(ctx, "app/mirror/1", "before")
 	must(t, "put", err)
 	syncer := mirror.NewSyncer(client, "app/mirror/", 0)
 	base, failed := syncer.SyncBase(ctx)
 	var copied []string
-	for answer := range base {
-		copied = append(copied, pairs(answer.Kvs)...)
+	for response := range base {
+		copied = append(copied, pairs(response.Kvs)...)
 	}
 	must(t, "copy", <-failed)
 	expect(t, "initial keys", copied, []string{"app/mirror/1=before"})
@@ -65,7 +65,7 @@ func TestMirror(t *testing.T) {
 }
 
 func TestQueue(t *testing.T) {
-	client := as(t, "writer")
+	client := loginAs(t, "writer")
 	queue := recipe.NewQueue(client, "app/queue")
 	taken := make(chan string)
 	go func() {

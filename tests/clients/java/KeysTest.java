@@ -50,12 +50,12 @@ class KeysTest {
 
     @Test
     void login() {
-        try (Client stranger = Members.logIn("alice", "bobpw"); Client nobody = Members.anyone()) {
+        try (Client wrongPassword = Members.logIn("alice", "bobpw"); Client anonymous = Members.anonymousClient()) {
             String wrong = "etcdserver: authentication failed, invalid user ID or password";
-            Throwable login = Members.assertRefused(ErrorCode.UNAUTHENTICATED, null, stranger.getKVClient().get(bytes("app/x")));
-            Members.assertRefusal(ErrorCode.INVALID_ARGUMENT, wrong, login);
+            Throwable login = Members.assertCallFails(ErrorCode.UNAUTHENTICATED, null, wrongPassword.getKVClient().get(bytes("app/x")));
+            Members.assertError(ErrorCode.INVALID_ARGUMENT, wrong, login);
             String empty = "etcdserver: user name is empty";
-            Members.assertRefused(ErrorCode.INVALID_ARGUMENT, empty, nobody.getKVClient().get(bytes("app/x")));
+            Members.assertCallFails(ErrorCode.INVALID_ARGUMENT, empty, anonymous.getKVClient().get(bytes("app/x")));
         }
     }
 
@@ -79,17 +79,17 @@ class KeysTest {
 
     @Test
     void callsWithoutPermissionAreDenied() throws Exception {
-        KV his = bob.getKVClient();
+        KV bobsKeys = bob.getKVClient();
         ByteSequence key = bytes("app/x");
-        Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, his.get(key));
-        Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, his.put(key, key));
-        Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, his.delete(key));
-        Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, alice.getKVClient().put(bytes("apq"), key));
-        Members.assertRefused(ErrorCode.PERMISSION_DENIED, Members.DENIED, bob.getAuthClient().userList());
-        BlockingQueue<String> told = new LinkedBlockingQueue<>();
+        Members.assertCallFails(ErrorCode.PERMISSION_DENIED, Members.DENIED, bobsKeys.get(key));
+        Members.assertCallFails(ErrorCode.PERMISSION_DENIED, Members.DENIED, bobsKeys.put(key, key));
+        Members.assertCallFails(ErrorCode.PERMISSION_DENIED, Members.DENIED, bobsKeys.delete(key));
+        Members.assertCallFails(ErrorCode.PERMISSION_DENIED, Members.DENIED, alice.getKVClient().put(bytes("apq"), key));
+        Members.assertCallFails(ErrorCode.PERMISSION_DENIED, Members.DENIED, bob.getAuthClient().userList());
+        BlockingQueue<String> notifications = new LinkedBlockingQueue<>();
         // jetcd treats the denial as an expired token and retries until the watch is closed.
-        try (Watch.Watcher watch = bob.getWatchClient().watch(key, response -> {}, error -> told.add(error.getMessage()))) {
-            assertTrue(told.take().contains(Members.DENIED));
+        try (Watch.Watcher watch = bob.getWatchClient().watch(key, response -> {}, error -> notifications.add(error.getMessage()))) {
+            assertTrue(notifications.take().contains(Members.DENIED));
             assertFalse(watch.isClosed());
         }
     }
@@ -121,18 +121,18 @@ class KeysTest {
     @Test
     void clientLogsInAgainAfterPasswordChange() throws Exception {
         ByteSequence key = bytes("app/new");
-        BlockingQueue<String> told = new LinkedBlockingQueue<>();
+        BlockingQueue<String> notifications = new LinkedBlockingQueue<>();
         WatchOption option = WatchOption.builder().withCreateNotify(true).build();
-        Watch.Listener listener = Watch.listener(response -> told.add("open"), error -> told.add(error.getMessage()));
+        Watch.Listener listener = Watch.listener(response -> notifications.add("open"), error -> notifications.add(error.getMessage()));
         try (Client root = Members.logIn("root"); Watch.Watcher watch = alice.getWatchClient().watch(key, option, listener)) {
-            assertEquals("open", told.take());
+            assertEquals("open", notifications.take());
             root.getAuthClient().userChangePassword(bytes("alice"), bytes("alicepw")).get();
             // jetcd logs in again automatically.
             alice.getKVClient().put(key, key).get();
             if (Members.IS_ETCD) {
                 assertFalse(watch.isClosed());
             } else {
-                assertTrue(told.take().endsWith("etcdserver: invalid auth token"));
+                assertTrue(notifications.take().endsWith("etcdserver: invalid auth token"));
             }
         }
     }
@@ -148,6 +148,6 @@ class KeysTest {
         assertEquals(List.of(key), leases.timeToLive(lease, attached).get().getKeys());
         leases.revoke(lease).get();
         assertEquals(0, alice.getKVClient().get(key).get().getCount());
-        Members.assertRefused(ErrorCode.NOT_FOUND, "etcdserver: requested lease not found", leases.revoke(lease));
+        Members.assertCallFails(ErrorCode.NOT_FOUND, "etcdserver: requested lease not found", leases.revoke(lease));
     }
 }

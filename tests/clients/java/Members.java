@@ -19,7 +19,7 @@ final class Members {
     static final String DENIED = "etcdserver: permission denied";
 
     private static final String[] ENDPOINTS = System.getenv("ENDPOINTS").split(",");
-    private static boolean guarded;
+    private static boolean authEnabled;
 
     private Members() {}
 
@@ -27,7 +27,7 @@ final class Members {
         return ByteSequence.from(text, UTF_8);
     }
 
-    static Client anyone() {
+    static Client anonymousClient() {
         return Client.builder().endpoints(ENDPOINTS).build();
     }
 
@@ -36,16 +36,16 @@ final class Members {
     }
 
     static Client logIn(String name) throws Exception {
-        guard();
+        enableAuth();
         return logIn(name, name + "pw");
     }
 
     /** Creates the users and enables auth, once for all tests. */
-    private static synchronized void guard() throws Exception {
-        if (guarded) {
+    private static synchronized void enableAuth() throws Exception {
+        if (authEnabled) {
             return;
         }
-        try (Client client = anyone()) {
+        try (Client client = anonymousClient()) {
             Auth auth = client.getAuthClient();
             for (String name : new String[] {"root", "alice", "bob"}) {
                 auth.userAdd(bytes(name), bytes(name + "pw")).get();
@@ -58,19 +58,19 @@ final class Members {
             auth.userGrantRole(bytes("alice"), bytes("app")).get();
             auth.authEnable().get();
         }
-        guarded = true;
+        authEnabled = true;
     }
 
     /** Asserts that the call fails with the given code and message, and returns the cause of the failure, if any. */
-    static Throwable assertRefused(ErrorCode code, String text, CompletableFuture<?> call) {
+    static Throwable assertCallFails(ErrorCode code, String text, CompletableFuture<?> call) {
         Throwable error = assertThrows(ExecutionException.class, call::get).getCause();
-        assertRefusal(code, text, error);
+        assertError(code, text, error);
         return EtcdExceptionFactory.toEtcdException(error).getCause();
     }
 
-    static void assertRefusal(ErrorCode code, String text, Throwable error) {
+    static void assertError(ErrorCode code, String text, Throwable error) {
         // Election calls throw EtcdException directly. Other calls throw a gRPC exception, which is converted here.
-        EtcdException refusal = EtcdExceptionFactory.toEtcdException(error);
-        assertEquals(code + ": " + text, refusal.getErrorCode() + ": " + refusal.getMessage());
+        EtcdException exception = EtcdExceptionFactory.toEtcdException(error);
+        assertEquals(code + ": " + text, exception.getErrorCode() + ": " + exception.getMessage());
     }
 }

@@ -1,4 +1,4 @@
-<!-- What the suite needs from Maven Central. `run` copies the jars and compiles without Maven. -->
+<!-- Dependencies of the suite, from Maven Central. `run` copies the jars and compiles without Maven. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>gatehouse</groupId>

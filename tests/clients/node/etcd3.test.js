@@ -18,25 +18,25 @@ let alice;
 let bob;
 
 before(async () => {
-  await cluster.guard();
+  await cluster.enableAuth();
   alice = cluster.client('alice');
   bob = cluster.client('bob');
 });
 after(cluster.close);
 
 /** Returns a validator that asserts the class and the message of an error. */
-const refusal = (kind, text) => (error) => {
+const expectError = (kind, text) => (error) => {
   assert.deepEqual([error.constructor, error.message], [kind, text]);
   return true;
 };
-const denied = refusal(EtcdPermissionDeniedError, '7 PERMISSION_DENIED: etcdserver: permission denied');
+const denied = expectError(EtcdPermissionDeniedError, '7 PERMISSION_DENIED: etcdserver: permission denied');
 
 test('login', async () => {
   const wrong = '3 INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password';
-  for (const stranger of [cluster.client('alice', 'bobpw'), cluster.client('carol')]) {
-    await assert.rejects(stranger.get('app/x'), refusal(EtcdAuthenticationFailedError, wrong));
+  for (const client of [cluster.client('alice', 'bobpw'), cluster.client('carol')]) {
+    await assert.rejects(client.get('app/x'), expectError(EtcdAuthenticationFailedError, wrong));
   }
-  const empty = refusal(GRPCInvalidArgumentError, '3 INVALID_ARGUMENT: etcdserver: user name is empty');
+  const empty = expectError(GRPCInvalidArgumentError, '3 INVALID_ARGUMENT: etcdserver: user name is empty');
   await assert.rejects(cluster.client().get('app/x'), empty);
 });
 
@@ -67,7 +67,7 @@ test('requests without permission are denied', async () => {
   await assert.rejects(alice.put('apq').value('1'), denied);
   await assert.rejects(alice.getAll(), denied);
   const text = 'Watcher canceled: rpc error: code = PermissionDenied desc = etcdserver: permission denied';
-  await assert.rejects(bob.watch().key('app/x').create(), refusal(EtcdPermissionDeniedError, text));
+  await assert.rejects(bob.watch().key('app/x').create(), expectError(EtcdPermissionDeniedError, text));
 });
 
 test('watch', async () => {
@@ -105,7 +105,7 @@ test('lease expiry deletes the attached keys', async () => {
 test('lock', async () => {
   const order = [];
   await alice.lock('app/door').do(async () => {
-    const taken = refusal(EtcdLockFailedError, 'Failed to acquire a lock on app/door');
+    const taken = expectError(EtcdLockFailedError, 'Failed to acquire a lock on app/door');
     await assert.rejects(alice.lock('app/door').acquire(), taken);
     order.push('first');
   });
@@ -115,17 +115,17 @@ test('lock', async () => {
 
 test('election', async () => {
   const election = alice.election('app');
-  const leads = async (observer, value) => {
+  const waitForLeader = async (observer, value) => {
     while (observer.leader() !== value) await once(observer, 'change');
   };
   const first = await election.campaign('first').wait();
   const observer = await election.observe();
-  await leads(observer, 'first');
+  await waitForLeader(observer, 'first');
   await first.proclaim('still first');
-  await leads(observer, 'still first');
+  await waitForLeader(observer, 'still first');
   const second = election.campaign('second').wait();
   await first.resign();
-  await leads(observer, 'second');
+  await waitForLeader(observer, 'second');
   assert.equal(await election.leader(), 'second');
   await (await second).resign();
   await observer.cancel();
@@ -143,7 +143,7 @@ test('the client logs in again after a password change', async () => {
   }
   const [error] = await ended;
   const text = 'Watcher canceled: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
-  refusal(EtcdInvalidAuthTokenError, text)(error);
+  expectError(EtcdInvalidAuthTokenError, text)(error);
 });
 
 test('the client fails over when a member is killed', async () => {

@@ -74,14 +74,14 @@ class Node:
                 cwd=self.directory, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **self.user,
             )
 
-    def signal(self, which: signal.Signals) -> None:
-        self.patroni.send_signal(which)
+    def signal(self, signum: signal.Signals) -> None:
+        self.patroni.send_signal(signum)
 
     def status(self) -> dict:
         """Returns the status from Patroni's REST API, or an empty dict if Patroni does not respond."""
         try:
-            with urllib.request.urlopen(f"http://{self.api}/patroni", timeout=2) as answer:
-                return json.load(answer)
+            with urllib.request.urlopen(f"http://{self.api}/patroni", timeout=2) as response:
+                return json.load(response)
         except (OSError, ValueError):
             return {}
 
@@ -98,9 +98,9 @@ class Node:
     def postgresql(self) -> list[psutil.Process]:
         """Returns the PostgreSQL processes, starting with the postmaster."""
         try:
-            first = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
-            is_ours = str(self.data) in first.cmdline()
-            return [first, *first.children(recursive=True)] if is_ours else []
+            postmaster = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
+            uses_data_dir = str(self.data) in postmaster.cmdline()
+            return [postmaster, *postmaster.children(recursive=True)] if uses_data_dir else []
         except (OSError, ValueError, IndexError, psutil.NoSuchProcess):
             return []
 

@@ -14,15 +14,15 @@ import time
 import psycopg
 
 from node import Node
-from onlooker import Onlooker
+from primary_monitor import PrimaryMonitor
 from store import Store
 
 # The shortest TTL that Patroni allows, with the longest retry timeout that this TTL permits, to tolerate busy machines.
 SETTINGS = {"ttl": 20, "loop_wait": 1, "retry_timeout": 9, "postgresql": {"use_pg_rewind": True}}
 # Time allowed for a failover beyond the leader's TTL: to detect the expiry, elect a new leader and start accepting
 # writes.
-TAKEOVER_S = 10
-PATIENCE_S = 120
+FAILOVER_S = 10
+TIMEOUT_S = 120
 TOKEN_TTL_S = 3
 USER, PREFIX = "patroni", "/service/"
 PASSWORDS = ["first-password", "second-password"]
@@ -30,14 +30,14 @@ PASSWORDS = ["first-password", "second-password"]
 started = time.monotonic()
 
 
-def say(what: str) -> None:
+def log(what: str) -> None:
     print(f"{time.monotonic() - started:5.1f} s  {what}", flush=True)
 
 
-def wait_until(what: str, holds, patience_s: float = PATIENCE_S) -> None:
-    until = time.monotonic() + patience_s
-    while not holds():
-        assert time.monotonic() < until, f"timed out after {patience_s} s waiting until {what}"
+def wait_until(what: str, condition, timeout_s: float = TIMEOUT_S) -> None:
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out after {timeout_s} s waiting until {what}"
         time.sleep(0.1)
 
 
@@ -48,7 +48,7 @@ def configure(nodes: list[Node], store: Store, password: int) -> None:
         node.configure(access, {"password": password})
 
 
-def goes_on(primary: Node, standby: Node, what: str) -> None:
+def check_replication(primary: Node, standby: Node, what: str) -> None:
     """Checks that both nodes still reach the cluster and that a write on the primary is replicated to the standby."""
     now = math.ceil(time.time())
     for node in (primary, standby):
@@ -59,7 +59,7 @@ def goes_on(primary: Node, standby: Node, what: str) -> None:
     wait_until(f"{standby.name} has replicated the write from {primary.name}", lambda: has_note(standby, what))
     role = primary.status()["role"]
     assert role == "primary", f"{primary.name} is {role} after: {what}"
-    say(what)
+    log(what)
 
 
 def has_note(node: Node, what: str) -> bool:
@@ -70,64 +70,64 @@ def has_note(node: Node, what: str) -> bool:
         return False
 
 
-def disturb(store: Store, first: Node, second: Node) -> None:
+def inject_faults(store: Store, first: Node, second: Node) -> None:
     """Injects faults that must not cause a failover: member crashes, token expiry and a password change."""
     for name in store.names:
         store.kill(name)
-        goes_on(first, second, f"{name} was killed")
+        check_replication(first, second, f"{name} was killed")
         store.restart(name)
-    goes_on(first, second, "all members were restarted")
+    check_replication(first, second, "all members were restarted")
 
     # Every request keeps the token alive, so pause the standby's Patroni for longer than the token TTL.
     before = second.logins()
     second.signal(signal.SIGSTOP)
     time.sleep(TOKEN_TTL_S + 2)
     second.signal(signal.SIGCONT)
-    goes_on(first, second, "the standby's token expired")
+    check_replication(first, second, "the standby's token expired")
     assert second.logins() > before, f"{second.name} did not log in again after its token expired"
 
     configure([first, second], store, password=1)
     for node in (first, second):
         node.signal(signal.SIGHUP)
         wait_until(f"{node.name} reloads its configuration", lambda: node.status().get("tags") == {"password": 1})
-    goes_on(first, second, "both nodes loaded the new password")
+    check_replication(first, second, "both nodes loaded the new password")
     before = first.logins(), second.logins()
     store.change_password(USER, PASSWORDS[1])
-    goes_on(first, second, "the password was changed")
+    check_replication(first, second, "the password was changed")
     for node, logins in zip((first, second), before):
         wait_until(f"{node.name} logs in with the new password", lambda: node.logins() > logins)
 
 
-def take_over(first: Node, second: Node) -> None:
+def fail_over(first: Node, second: Node) -> None:
     killed = time.monotonic()
     first.crash()
-    limit_s = SETTINGS["ttl"] + TAKEOVER_S
+    limit_s = SETTINGS["ttl"] + FAILOVER_S
     wait_until(f"{second.name} takes over", lambda: second.status().get("role") == "primary", limit_s)
-    say(f"{second.name} took over {time.monotonic() - killed:.1f} s after {first.name} was killed")
+    log(f"{second.name} took over {time.monotonic() - killed:.1f} s after {first.name} was killed")
     first.start()
-    goes_on(second, first, f"{first.name} rejoined as a standby")
+    check_replication(second, first, f"{first.name} rejoined as a standby")
 
 
-def play(directory: pathlib.Path, packages: pathlib.Path, ends: list) -> None:
+def run_scenario(directory: pathlib.Path, packages: pathlib.Path, cleanups: list) -> None:
     store = Store(directory / "members")
-    ends.append(store.stop)
+    cleanups.append(store.stop)
     store.start(TOKEN_TTL_S)
     store.enable_auth(USER, PASSWORDS[0], PREFIX)
-    refused = store.status_of_put("/elsewhere", store.login(USER, PASSWORDS[0]))
-    assert refused == 403, f"put outside {PREFIX}: expected status 403, got {refused}"
+    status = store.status_of_put("/elsewhere", store.login(USER, PASSWORDS[0]))
+    assert status == 403, f"put outside {PREFIX}: expected status 403, got {status}"
 
     first, second = nodes = [Node(name, directory, packages, SETTINGS) for name in ("first", "second")]
-    ends += [node.crash for node in nodes]
+    cleanups += [node.crash for node in nodes]
     configure(nodes, store, password=0)
     first.start()
     wait_until("the first node is primary", lambda: first.status().get("role") == "primary")
     second.start()
-    onlooker = Onlooker(nodes)
-    goes_on(first, second, "the primary and the standby are running")
-    disturb(store, first, second)
-    take_over(first, second)
-    onlooker.finish()
-    say(f"never saw two primaries in {onlooker.looks} polls")
+    monitor = PrimaryMonitor(nodes)
+    check_replication(first, second, "the primary and the standby are running")
+    inject_faults(store, first, second)
+    fail_over(first, second)
+    monitor.finish()
+    log(f"never saw two primaries in {monitor.polls} polls")
 
 
 def main() -> None:
@@ -137,15 +137,15 @@ def main() -> None:
     directory.chmod(0o755)
     # Copy the packages, because the postgres user may not have read access to this checkout.
     packages = pathlib.Path(shutil.copytree(sys.argv[1], directory / "packages"))
-    ends = []
+    cleanups = []
     try:
-        play(directory, packages, ends)
+        run_scenario(directory, packages, cleanups)
     except BaseException:
         print(f"logs are in {directory}", file=sys.stderr)
         raise
     finally:
-        for end in reversed(ends):
-            end()
+        for cleanup in reversed(cleanups):
+            cleanup()
     shutil.rmtree(directory)
 
 

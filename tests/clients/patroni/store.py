@@ -1,4 +1,4 @@
-"""The members that Patroni depends on, their users, and calls to them as JSON."""
+"""The cluster that Patroni uses as its configuration store, managed through the JSON gateway."""
 
 import base64
 import json
@@ -31,14 +31,14 @@ class Store:
         request = urllib.request.Request(f"{self.endpoints[0]}/v3/{path}", json.dumps(body).encode())
         if token:
             request.add_header("Authorization", token)
-        with urllib.request.urlopen(request, timeout=30) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(request, timeout=30) as response:
+            return json.load(response)
 
     def login(self, user: str, password: str) -> str:
         return self.call("auth/authenticate", {"name": user, "password": password})["token"]
 
     def enable_auth(self, user: str, password: str, prefix: str) -> None:
-        """From here on that user may read and write what begins with the prefix, and nothing else."""
+        """Creates root and a user that can read and write only keys under the prefix, then enables auth."""
         start = prefix.encode()
         end = start[:-1] + bytes([start[-1] + 1])
         permission = {"permType": "READWRITE", "key": encoded(start), "range_end": encoded(end)}
@@ -56,8 +56,8 @@ class Store:
         try:
             self.call("kv/put", {"key": encoded(key.encode()), "value": ""}, token)
             return 200
-        except urllib.error.HTTPError as refusal:
-            return refusal.code
+        except urllib.error.HTTPError as error:
+            return error.code
 
     def restart(self, name: str) -> None:
         members("restart", self.directory, name)

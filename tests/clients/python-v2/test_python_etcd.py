@@ -11,9 +11,9 @@ from etcd.auth import Auth, EtcdRole, EtcdUser
 MEMBERS = [urlsplit(url) for url in os.environ["ENDPOINTS"].split(",")]
 
 
-def client(**more) -> etcd.Client:
+def client(**options) -> etcd.Client:
     hosts = tuple((member.hostname, member.port) for member in MEMBERS)
-    return etcd.Client(host=hosts, allow_reconnect=True, **more)
+    return etcd.Client(host=hosts, allow_reconnect=True, **options)
 
 
 class Keys(unittest.TestCase):
@@ -21,8 +21,8 @@ class Keys(unittest.TestCase):
         self.client = client()
 
     def test_set_get_and_delete(self):
-        made = self.client.write("/app/x", "one")
-        self.assertTrue(made.newKey)
+        created = self.client.write("/app/x", "one")
+        self.assertTrue(created.newKey)
         self.assertEqual(self.client.read("/app/x").value, "one")
         changed = self.client.set("/app/x", "two")
         self.assertEqual((changed.value, changed._prev_node.value), ("two", "one"))
@@ -36,9 +36,9 @@ class Keys(unittest.TestCase):
             self.client.write("/app/cas", "two", prevExist=False)
         with self.assertRaises(etcd.EtcdCompareFailed):
             self.client.test_and_set("/app/cas", "two", "other")
-        held = self.client.test_and_set("/app/cas", "two", "one")
-        held.value = "three"
-        self.assertEqual(self.client.update(held).value, "three")
+        current = self.client.test_and_set("/app/cas", "two", "one")
+        current.value = "three"
+        self.assertEqual(self.client.update(current).value, "three")
 
     def test_list(self):
         for name in ["b", "a", "deep/c", "_hidden"]:
@@ -59,18 +59,18 @@ class Keys(unittest.TestCase):
     def test_time_to_live(self):
         self.assertEqual(self.client.write("/app/ttl", "soon", ttl=100).ttl, 100)
         self.client.refresh("/app/ttl", ttl=1)
-        gone = self.client.watch("/app/ttl", timeout=20)
-        self.assertEqual(gone.action, "expire")
+        expired = self.client.watch("/app/ttl", timeout=20)
+        self.assertEqual(expired.action, "expire")
 
     def test_watch(self):
         before = self.client.write("/watch/x", "old")
         later = threading.Timer(0.5, lambda: client().write("/watch/y", "new"))
         later.start()
-        told = self.client.watch("/watch", index=before.modifiedIndex + 1, recursive=True, timeout=20)
-        self.assertEqual((told.key, told.value), ("/watch/y", "new"))
+        event = self.client.watch("/watch", index=before.modifiedIndex + 1, recursive=True, timeout=20)
+        self.assertEqual((event.key, event.value), ("/watch/y", "new"))
         later.join()
-        told = self.client.read("/watch", wait=True, recursive=True, waitIndex=before.modifiedIndex)
-        self.assertEqual(told.value, "old")
+        event = self.client.read("/watch", wait=True, recursive=True, waitIndex=before.modifiedIndex)
+        self.assertEqual(event.value, "old")
 
     def test_members(self):
         self.assertEqual(len(self.client.machines), len(MEMBERS))
@@ -110,25 +110,25 @@ class Users(unittest.TestCase):
         bob.write()
         self.assertEqual(bob.roles, set())
         admin.write("/shown", "value")
-        switch = Auth(admin)
-        switch.active = True
+        auth = Auth(admin)
+        auth.active = True
         try:
-            self.assertTrue(switch.active)
-            self.check_rights(admin)
+            self.assertTrue(auth.active)
+            self.check_permissions(admin)
         finally:
-            switch.active = False
+            auth.active = False
 
-    def check_rights(self, admin: etcd.Client):
+    def check_permissions(self, admin: etcd.Client):
         alice = client(username="alice", password="alicepw")
         self.assertEqual(alice.write("/guarded/x", "hers").value, "hers")
         self.assertEqual(alice.read("/shown").value, "value")
-        for refused in [
+        for denied_call in [
             lambda: alice.write("/shown", "hers"),
             lambda: client(username="alice", password="wrong").read("/shown"),
             lambda: EtcdUser(alice, "alice").read(),
         ]:
             with self.assertRaises(etcd.EtcdInsufficientPermissions):
-                refused()
+                denied_call()
         self.assertEqual(EtcdUser(admin, "root").names[0]["user"], "alice")
         role = EtcdRole(admin, "app")
         role.read()
@@ -137,9 +137,9 @@ class Users(unittest.TestCase):
         role.write()
         # The revocation must take effect immediately on every member.
         for member in MEMBERS:
-            there = etcd.Client(host=member.hostname, port=member.port, username="alice", password="alicepw")
+            member_client = etcd.Client(host=member.hostname, port=member.port, username="alice", password="alicepw")
             with self.assertRaises(etcd.EtcdInsufficientPermissions):
-                there.read("/shown")
+                member_client.read("/shown")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ PASSWORDS = {"root": "rootpw", "alice": "alicepw", "bob": "bobpw"}
 PREFIXES = ["app/", "/locks/app/"]
 
 
-def anyone() -> Etcd3Client:
+def anonymous_client() -> Etcd3Client:
     return Etcd3Client(MEMBERS[0].hostname, MEMBERS[0].port, timeout=30)
 
 
@@ -22,21 +22,21 @@ def encoded(key: str) -> str:
 
 
 @functools.cache
-def guard() -> None:
+def enable_auth() -> None:
     """Creates the users and enables auth, once for all tests."""
-    client = anyone()
+    client = anonymous_client()
 
-    def ask(path: str, **body) -> None:
+    def post(path: str, **body) -> None:
         client.post(client.get_url(path), json=body)
 
     for name, password in PASSWORDS.items():
-        ask("/auth/user/add", name=name, password=password)
+        post("/auth/user/add", name=name, password=password)
     for role in ["root", "app"]:
-        ask("/auth/role/add", name=role)
+        post("/auth/role/add", name=role)
     for prefix in PREFIXES:
         after = prefix.removesuffix("/") + "0"
         permission = {"permType": "READWRITE", "key": encoded(prefix), "range_end": encoded(after)}
-        ask("/auth/role/grant", name="app", perm=permission)
-    ask("/auth/user/grant", user="root", role="root")
-    ask("/auth/user/grant", user="alice", role="app")
-    ask("/auth/enable")
+        post("/auth/role/grant", name="app", perm=permission)
+    post("/auth/user/grant", user="root", role="root")
+    post("/auth/user/grant", user="alice", role="app")
+    post("/auth/enable")

@@ -1,4 +1,4 @@
-"""aetcd: gRPC, with asyncio. It descends from python-etcd3 and works with the protobuf of today."""
+"""Tests aetcd, an asyncio gRPC client that is derived from python-etcd3 and supports current protobuf releases."""
 
 import asyncio
 import unittest
@@ -13,7 +13,7 @@ DENIED = (ClientError, StatusCode.PERMISSION_DENIED, "etcdserver: permission den
 
 
 def setUpModule():
-    cluster.guard()
+    cluster.enable_auth()
 
 
 class Aetcd(unittest.IsolatedAsyncioTestCase):
@@ -28,8 +28,8 @@ class Aetcd(unittest.IsolatedAsyncioTestCase):
         await client.connect()
         return client
 
-    async def assert_refused(self, expected, call):
-        """Claims a refusal of this kind, code and text."""
+    async def assert_fails(self, expected, call):
+        """Asserts that the call fails with the expected exception type, status code and message."""
         with self.assertRaises(ClientError) as caught:
             await call
         error = caught.exception
@@ -38,11 +38,11 @@ class Aetcd(unittest.IsolatedAsyncioTestCase):
     async def test_login(self):
         text = "etcdserver: authentication failed, invalid user ID or password"
         wrong = (InvalidArgumentError, StatusCode.INVALID_ARGUMENT, text)
-        await self.assert_refused(wrong, self.log_in("alice", "bobpw"))
-        await self.assert_refused(wrong, self.log_in("carol", "carolpw"))
-        nobody = await self.log_in(None, None)
+        await self.assert_fails(wrong, self.log_in("alice", "bobpw"))
+        await self.assert_fails(wrong, self.log_in("carol", "carolpw"))
+        anonymous = await self.log_in(None, None)
         empty = (InvalidArgumentError, StatusCode.INVALID_ARGUMENT, "etcdserver: user name is empty")
-        await self.assert_refused(empty, nobody.get(b"app/x"))
+        await self.assert_fails(empty, anonymous.get(b"app/x"))
 
     async def test_keys(self):
         await self.alice.put(b"app/many/1", b"one")
@@ -58,14 +58,14 @@ class Aetcd(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.alice.delete_prefix(b"app/many/")).deleted, 2)
         self.assertIsNone(await self.alice.get(b"app/many/1"))
 
-    async def test_who_may_not(self):
-        await self.assert_refused(DENIED, self.bob.get(b"app/x"))
-        await self.assert_refused(DENIED, self.bob.get_prefix(b"app/"))
-        await self.assert_refused(DENIED, self.bob.put(b"app/x", b"1"))
-        await self.assert_refused(DENIED, self.bob.delete(b"app/x"))
-        await self.assert_refused(DENIED, self.bob.lock(b"app/x").acquire())
-        await self.assert_refused(DENIED, self.alice.put(b"apq", b"1"))
-        await self.assert_refused(DENIED, self.alice.get_all())
+    async def test_requests_without_permission_are_denied(self):
+        await self.assert_fails(DENIED, self.bob.get(b"app/x"))
+        await self.assert_fails(DENIED, self.bob.get_prefix(b"app/"))
+        await self.assert_fails(DENIED, self.bob.put(b"app/x", b"1"))
+        await self.assert_fails(DENIED, self.bob.delete(b"app/x"))
+        await self.assert_fails(DENIED, self.bob.lock(b"app/x").acquire())
+        await self.assert_fails(DENIED, self.alice.put(b"apq", b"1"))
+        await self.assert_fails(DENIED, self.alice.get_all())
 
     async def test_watch(self):
         watch = await self.alice.watch_prefix(b"app/seen/", prev_kv=True)
@@ -83,7 +83,7 @@ class Aetcd(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(list(await lease.keys()), [b"app/lent"])
         self.assertIn(await lease.remaining_ttl(), range(500, 601))
         self.assertEqual((await lease.refresh()).TTL, 600)
-        await self.assert_refused(DENIED, self.bob.put(b"app/lent", b"2", lease=lease))
+        await self.assert_fails(DENIED, self.bob.put(b"app/lent", b"2", lease=lease))
         await lease.revoke()
         self.assertIsNone(await self.alice.get(b"app/lent"))
 

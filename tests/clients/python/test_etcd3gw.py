@@ -1,4 +1,4 @@
-"""etcd3gw: JSON over HTTP. It knows nothing of users, so that its callers log in themselves and put the token into a header."""
+"""Tests etcd3gw, which uses JSON over HTTP. It has no auth support, so the tests log in and set the token header."""
 
 import json
 import unittest
@@ -12,14 +12,14 @@ DENIED = ("Forbidden", 7, "etcdserver: permission denied")
 
 
 def log_in(name: str, password: str) -> Etcd3Client:
-    client = cluster.anyone()
-    answer = client.post(client.get_url("/auth/authenticate"), json={"name": name, "password": password})
-    client.session.headers["Authorization"] = answer["token"]
+    client = cluster.anonymous_client()
+    response = client.post(client.get_url("/auth/authenticate"), json={"name": name, "password": password})
+    client.session.headers["Authorization"] = response["token"]
     return client
 
 
 def setUpModule():
-    cluster.guard()
+    cluster.enable_auth()
 
 
 class Etcd3gw(unittest.TestCase):
@@ -28,31 +28,31 @@ class Etcd3gw(unittest.TestCase):
         cls.alice = log_in("alice", "alicepw")
         cls.bob = log_in("bob", "bobpw")
 
-    def assert_refused(self, expected, call, *arguments, **named):
-        """Claims a refusal with this HTTP status, code and text."""
+    def assert_fails(self, expected, call, *args, **kwargs):
+        """Asserts that the call fails with the expected HTTP status, gRPC code and message."""
         with self.assertRaises(Etcd3Exception) as caught:
-            call(*arguments, **named)
+            call(*args, **kwargs)
         (status,) = caught.exception.args
         body = json.loads(caught.exception.detail_text)
         self.assertEqual((status, body["code"], body["message"]), expected)
 
     def test_login(self):
         wrong = ("Bad Request", 3, "etcdserver: authentication failed, invalid user ID or password")
-        self.assert_refused(wrong, log_in, "alice", "bobpw")
-        self.assert_refused(wrong, log_in, "carol", "carolpw")
-        client = cluster.anyone()
-        self.assert_refused(("Bad Request", 3, "etcdserver: user name is empty"), client.get, "app/x")
+        self.assert_fails(wrong, log_in, "alice", "bobpw")
+        self.assert_fails(wrong, log_in, "carol", "carolpw")
+        client = cluster.anonymous_client()
+        self.assert_fails(("Bad Request", 3, "etcdserver: user name is empty"), client.get, "app/x")
         client.session.headers["Authorization"] = "made-up.1"
-        self.assert_refused(("Unauthorized", 16, "etcdserver: invalid auth token"), client.get, "app/x")
+        self.assert_fails(("Unauthorized", 16, "etcdserver: invalid auth token"), client.get, "app/x")
 
-    def test_a_login_ends_with_its_password(self):
+    def test_password_change_invalidates_token(self):
         root = log_in("root", "rootpw")
         dora = {"name": "dora", "password": "dorapw"}
         root.post(root.get_url("/auth/user/add"), json=dora)
         client = log_in(**dora)
         client.lease(ttl=60).revoke()
         root.post(root.get_url("/auth/user/changepw"), json=dora)
-        self.assert_refused(("Unauthorized", 16, "etcdserver: invalid auth token"), client.lease)
+        self.assert_fails(("Unauthorized", 16, "etcdserver: invalid auth token"), client.lease)
         log_in(**dora).lease(ttl=60).revoke()
 
     def test_keys(self):
@@ -70,14 +70,14 @@ class Etcd3gw(unittest.TestCase):
         self.assertFalse(self.alice.delete("app/keys/1"))
         self.assertEqual(self.alice.get("app/keys/1"), [])
 
-    def test_who_may_not(self):
+    def test_requests_without_permission_are_denied(self):
         for call in [self.bob.get, self.bob.get_prefix, self.bob.delete]:
-            self.assert_refused(DENIED, call, "app/x")
-        self.assert_refused(DENIED, self.bob.put, "app/x", "1")
-        self.assert_refused(DENIED, self.bob.create, "app/x", "1")
-        self.assert_refused(DENIED, self.bob.lock("app/x").acquire)
-        self.assert_refused(DENIED, self.alice.put, "apq", "1")
-        self.assert_refused(DENIED, self.alice.get, "app", range_end="app0")
+            self.assert_fails(DENIED, call, "app/x")
+        self.assert_fails(DENIED, self.bob.put, "app/x", "1")
+        self.assert_fails(DENIED, self.bob.create, "app/x", "1")
+        self.assert_fails(DENIED, self.bob.lock("app/x").acquire)
+        self.assert_fails(DENIED, self.alice.put, "apq", "1")
+        self.assert_fails(DENIED, self.alice.get, "app", range_end="app0")
 
     def test_watch(self):
         events, cancel = self.alice.watch_prefix("app/watched/")
@@ -92,11 +92,11 @@ class Etcd3gw(unittest.TestCase):
         again = self.alice.watch_once("app/watched/1", timeout=30, start_revision=revision)
         self.assertEqual(again["kv"]["value"], b"one")
 
-    def test_a_watch_by_who_may_not(self):
-        """etcd3gw drops the answer that says so, so this reads it from its session."""
+    def test_watch_without_permission_is_denied(self):
+        """etcd3gw discards the response that cancels the watch, so the test uses its HTTP session directly."""
         body = {"create_request": {"key": cluster.encoded("app/x")}}
-        with self.bob.session.post(self.bob.get_url("/watch"), json=body, stream=True, timeout=30) as answer:
-            result = json.loads(next(answer.iter_lines()))["result"]
+        with self.bob.session.post(self.bob.get_url("/watch"), json=body, stream=True, timeout=30) as response:
+            result = json.loads(next(response.iter_lines()))["result"]
         self.assertTrue(result["created"] and result["canceled"])
         self.assertIn("etcdserver: permission denied", result["cancel_reason"])
 
@@ -106,7 +106,7 @@ class Etcd3gw(unittest.TestCase):
         self.assertEqual(lease.keys(), [b"app/leased"])
         self.assertIn(lease.ttl(), range(500, 601))
         self.assertEqual(lease.refresh(), 600)
-        self.assert_refused(DENIED, self.bob.put, "app/leased", "2", lease=lease)
+        self.assert_fails(DENIED, self.bob.put, "app/leased", "2", lease=lease)
         lease.revoke()
         self.assertEqual(self.alice.get("app/leased"), [])
         self.assertEqual((lease.ttl(), lease.refresh()), (-1, -1))

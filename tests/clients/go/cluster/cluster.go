@@ -25,11 +25,11 @@ func Start(count int, flags ...string) (*Cluster, error) {
 		return nil, err
 	}
 	cluster := &Cluster{directory: directory}
-	printed, err := cluster.members(append([]string{"start", directory, fmt.Sprint(count)}, flags...)...)
+	output, err := cluster.members(append([]string{"start", directory, fmt.Sprint(count)}, flags...)...)
 	if err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}
-	cluster.Endpoints = strings.Split(printed, ",")
+	cluster.Endpoints = strings.Split(output, ",")
 	for number := range cluster.Endpoints {
 		cluster.Names = append(cluster.Names, fmt.Sprintf("n%d", number+1))
 	}
@@ -81,9 +81,9 @@ func (c *Cluster) members(arguments ...string) (string, error) {
 	}
 	command := exec.Command(program, arguments...)
 	command.Stderr = os.Stderr
-	printed, err := command.Output()
+	output, err := command.Output()
 	if err != nil {
 		return "", fmt.Errorf("members %s: %w; logs are in %s", arguments[0], err, c.directory)
 	}
-	return strings.TrimSpace(string(printed)), nil
+	return strings.TrimSpace(string(output)), nil
 }

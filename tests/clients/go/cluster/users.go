@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// Patience is the timeout for all calls of one test. It allows for several elections and restarts on a busy machine.
-const Patience = 60 * time.Second
+// TestTimeout is the timeout for all calls of one test. It allows for several elections and restarts on a busy machine.
+const TestTimeout = 60 * time.Second
 
 // PasswordOf returns the password of a user created by EnableAuth.
 func PasswordOf(user string) string { return user + "-password" }
@@ -22,7 +22,7 @@ func (c *Cluster) Config(user string) clientv3.Config {
 		Endpoints:   c.Endpoints,
 		Username:    user,
 		Password:    PasswordOf(user),
-		DialTimeout: Patience,
+		DialTimeout: TestTimeout,
 		Logger:      zap.NewNop(),
 	}
 }
@@ -30,7 +30,7 @@ func (c *Cluster) Config(user string) clientv3.Config {
 // EnableAuth creates root and the users in prefixes, and then enables auth. Each user gets a role of the same name that
 // can read and write all keys under the user's prefixes.
 func (c *Cluster) EnableAuth(prefixes map[string][]string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), TestTimeout)
 	defer cancel()
 	client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints, Logger: zap.NewNop()})
 	if err != nil {

@@ -21,36 +21,36 @@ var cacheTests = []struct {
 	name string
 	run  func(context.Context, *testing.T, *store)
 }{
-	{"get", plain(storagetesting.RunTestGet)},
-	{"paginated list", plain(storagetesting.RunTestListPaging)},
-	{"list namespaces", plain(storagetesting.RunTestNamespaceScopedList)},
+	{"get", adaptStorageTest(storagetesting.RunTestGet)},
+	{"paginated list", adaptStorageTest(storagetesting.RunTestListPaging)},
+	{"list namespaces", adaptStorageTest(storagetesting.RunTestNamespaceScopedList)},
 	{"list one key", func(ctx context.Context, t *testing.T, s *store) {
-		storagetesting.RunTestGetListNonRecursive(ctx, t, s.write, s)
+		storagetesting.RunTestGetListNonRecursive(ctx, t, s.incrementRevision, s)
 	}},
 	{"consistent list", func(ctx context.Context, t *testing.T, s *store) {
-		storagetesting.RunTestConsistentList(ctx, t, s, s.write, true, true, true)
+		storagetesting.RunTestConsistentList(ctx, t, s, s.incrementRevision, true, true, true)
 	}},
-	{"update with conflict", plain(storagetesting.RunTestGuaranteedUpdateWithConflict)},
-	{"watch", plain(storagetesting.RunTestWatch)},
-	{"watch from a revision", plain(storagetesting.RunTestWatchFromNonZero)},
-	{"watch with delayed delivery", plain(storagetesting.RunTestDelayedWatchDelivery)},
+	{"update with conflict", adaptStorageTest(storagetesting.RunTestGuaranteedUpdateWithConflict)},
+	{"watch", adaptStorageTest(storagetesting.RunTestWatch)},
+	{"watch from a revision", adaptStorageTest(storagetesting.RunTestWatchFromNonZero)},
+	{"watch with delayed delivery", adaptStorageTest(storagetesting.RunTestDelayedWatchDelivery)},
 }
 
 func TestCache(t *testing.T) {
-	for _, each := range cacheTests {
-		t.Run(each.name, func(t *testing.T) {
-			ctx := patient(t)
+	for _, test := range cacheTests {
+		t.Run(test.name, func(t *testing.T) {
+			ctx := testContext(t)
 			cached := newStore(t, "apiserver")
-			cached.cache(ctx, t)
-			each.run(ctx, t, cached)
+			cached.enableCache(ctx, t)
+			test.run(ctx, t, cached)
 		})
 	}
 }
 
-// cache puts an API server watch cache in front of the store and waits until the cache is filled.
-func (s *store) cache(ctx context.Context, t *testing.T) {
+// enableCache puts an API server watch cache in front of the store and waits until the cache is filled.
+func (s *store) enableCache(ctx context.Context, t *testing.T) {
 	t.Helper()
-	filled, err := cacher.NewCacherFromConfig(cacher.Config{
+	watchCache, err := cacher.NewCacherFromConfig(cacher.Config{
 		Storage:             s.Interface,
 		Versioner:           s.Versioner(),
 		GroupResource:       schema.GroupResource{Resource: "pods"},
@@ -66,13 +66,13 @@ func (s *store) cache(ctx context.Context, t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(filled.Stop)
-	if err := filled.Wait(ctx); err != nil {
+	t.Cleanup(watchCache.Stop)
+	if err := watchCache.Wait(ctx); err != nil {
 		t.Fatalf("fill the cache: %v", err)
 	}
-	through := cacher.NewCacheDelegator(filled, s.Interface)
-	t.Cleanup(through.Stop)
-	s.Interface = through
+	delegator := cacher.NewCacheDelegator(watchCache, s.Interface)
+	t.Cleanup(delegator.Stop)
+	s.Interface = delegator
 }
 
 func attributes(object runtime.Object) (labels.Set, fields.Set, error) {

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 )
 
-// insist retries call until it succeeds, as Kubernetes controllers do during a leader election.
-func insist(ctx context.Context, t *testing.T, what string, call func(context.Context) error) {
+// retryUntilSuccess retries call until it succeeds, as Kubernetes controllers do during a leader election.
+func retryUntilSuccess(ctx context.Context, t *testing.T, what string, call func(context.Context) error) {
 	t.Helper()
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -29,14 +29,14 @@ func insist(ctx context.Context, t *testing.T, what string, call func(context.Co
 
 // The API server's watch cache survives a restart of each member, and a list includes every object created before it.
 func TestCacheStaysConsistentAcrossRestarts(t *testing.T) {
-	ctx, cached := patient(t), newStore(t, "apiserver")
-	cached.cache(ctx, t)
+	ctx, cached := testContext(t), newStore(t, "apiserver")
+	cached.enableCache(ctx, t)
 	for number, name := range members.Names {
 		if err := members.Restart(name); err != nil {
 			t.Fatal(err)
 		}
 		pod := &example.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprintf("pod-%d", number)}}
-		insist(ctx, t, "create", func(ctx context.Context) error {
+		retryUntilSuccess(ctx, t, "create", func(ctx context.Context) error {
 			err := cached.Create(ctx, "/pods/default/"+pod.Name, pod, &example.Pod{}, 0)
 			if storage.IsExist(err) {
 				// An earlier attempt succeeded, but its response was lost.
@@ -45,7 +45,7 @@ func TestCacheStaysConsistentAcrossRestarts(t *testing.T) {
 			return err
 		})
 		found := &example.PodList{}
-		insist(ctx, t, "list", func(ctx context.Context) error {
+		retryUntilSuccess(ctx, t, "list", func(ctx context.Context) error {
 			return cached.GetList(ctx, "/pods/", storage.ListOptions{Predicate: storage.Everything, Recursive: true}, found)
 		})
 		if len(found.Items) != number+1 {

@@ -30,8 +30,8 @@ import (
 const (
 	// compactedKey is the key through which the API servers of a cluster coordinate compaction.
 	compactedKey = "compact_rev_key"
-	// storedForm is the prefix that the transformer adds to every stored value.
-	storedForm = "stored: "
+	// valuePrefix is the prefix that the transformer adds to every stored value.
+	valuePrefix = "stored: "
 )
 
 // members is the cluster that all tests share, with auth enabled. The user `apiserver` has the permissions that an API
@@ -56,9 +56,9 @@ func connect(t *testing.T, user string) *kubernetes.Client {
 	return client
 }
 
-// patient returns a context with the timeout for a whole test, including its parallel subtests.
-func patient(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
+// testContext returns a context with the timeout for a whole test, including its parallel subtests.
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.TestTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -79,7 +79,7 @@ func newStore(t *testing.T, user string) *store {
 	compactor := etcd3.NewCompactor(client.Client, 0, clock.RealClock{}, nil)
 	t.Cleanup(compactor.Stop)
 	transformer := &transformer{}
-	transformer.use(storagetesting.NewPrefixTransformer([]byte(storedForm), false))
+	transformer.use(storagetesting.NewPrefixTransformer([]byte(valuePrefix), false))
 	// Objects created within the reuse duration share a lease. The tests wait for leases to expire, so keep the duration
 	// short.
 	leases := etcd3.NewDefaultLeaseManagerConfig()
@@ -105,21 +105,21 @@ type store struct {
 	transformer *transformer
 }
 
-// isStored asserts that an object is stored under the key that an API server would use, with the transformer's prefix
+// assertStored asserts that an object is stored under the key that an API server would use, with the transformer's prefix
 // on its value.
-func (s *store) isStored(ctx context.Context, t *testing.T, key string) {
+func (s *store) assertStored(ctx context.Context, t *testing.T, key string) {
 	t.Helper()
 	found, err := s.client.Get(ctx, s.prefix+key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(found.Kvs) != 1 || !bytes.HasPrefix(found.Kvs[0].Value, []byte(storedForm)) {
-		t.Fatalf("%s: got %v, want one value that starts with %q", s.prefix+key, found.Kvs, storedForm)
+	if len(found.Kvs) != 1 || !bytes.HasPrefix(found.Kvs[0].Value, []byte(valuePrefix)) {
+		t.Fatalf("%s: got %v, want one value that starts with %q", s.prefix+key, found.Kvs, valuePrefix)
 	}
 }
 
-// write increments the cluster's revision and returns the new revision.
-func (s *store) write(ctx context.Context, t *testing.T) int64 {
+// incrementRevision increments the cluster's revision and returns the new revision.
+func (s *store) incrementRevision(ctx context.Context, t *testing.T) int64 {
 	t.Helper()
 	written, err := s.client.Put(ctx, "/registry/revision", "")
 	if err != nil {

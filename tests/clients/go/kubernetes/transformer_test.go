@@ -22,12 +22,12 @@ func (t *transformer) use(prefix *storagetesting.PrefixTransformer) {
 
 func (t *transformer) set(next value.Transformer) { t.current.Store(&next) }
 
-func (t *transformer) TransformFromStorage(ctx context.Context, data []byte, about value.Context) ([]byte, bool, error) {
-	return (*t.current.Load()).TransformFromStorage(ctx, data, about)
+func (t *transformer) TransformFromStorage(ctx context.Context, data []byte, dataContext value.Context) ([]byte, bool, error) {
+	return (*t.current.Load()).TransformFromStorage(ctx, data, dataContext)
 }
 
-func (t *transformer) TransformToStorage(ctx context.Context, data []byte, about value.Context) ([]byte, error) {
-	return (*t.current.Load()).TransformToStorage(ctx, data, about)
+func (t *transformer) TransformToStorage(ctx context.Context, data []byte, dataContext value.Context) ([]byte, error) {
+	return (*t.current.Load()).TransformToStorage(ctx, data, dataContext)
 }
 
 // UpdatePrefixTransformer replaces the transformer with a modified copy and returns a function that restores the

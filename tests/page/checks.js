@@ -1,30 +1,30 @@
 "use strict";
 // Appended to the HTML report of a run. Simulates user input and posts the list of failed checks to the parent frame.
 {
-  const wrong = [];
-  const check = (what, holds) => { if (!holds) wrong.push(what); };
+  const failures = [];
+  const check = (description, passed) => { if (!passed) failures.push(description); };
   const press = key => document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true, cancelable: true }));
-  const wide = () => to - from;
+  const visibleSpan = () => to - from;
   try {
     press("a");
     check("`a` shows everything", from === 0 && to === d.end);
     press("+");
-    check("`+` zooms in", wide() < d.end);
-    const [before, width] = [from, wide()];
+    check("`+` zooms in", visibleSpan() < d.end);
+    const [before, width] = [from, visibleSpan()];
     press("ArrowRight");
-    check("the right arrow pans right", from > before && Math.abs(wide() - width) < 1);
+    check("the right arrow pans right", from > before && Math.abs(visibleSpan() - width) < 1);
     press("ArrowLeft");
     check("the left arrow pans back", Math.abs(from - before) < 1);
     press("-");
-    check("`-` zooms out", wide() > width);
+    check("`-` zooms out", visibleSpan() > width);
     press("f");
-    const blamed = d.calls.filter(call => named.has(call.number));
-    check("`f` shows the failure", blamed.length > 0 && wide() < d.end && blamed.every(call => call.from >= from && call.from <= to));
+    const verdictCalls = d.calls.filter(call => named.has(call.number));
+    check("`f` shows the failure", verdictCalls.length > 0 && visibleSpan() < d.end && verdictCalls.every(call => call.from >= from && call.from <= to));
     press("n");
     const text = id("detail").textContent;
-    check("`n` shows a call named in the verdict", text.startsWith(`call: ${blamed[0].number} `));
+    check("`n` shows a call named in the verdict", text.startsWith(`call: ${verdictCalls[0].number} `));
     press("n");
-    check("`n` moves to the next call", blamed.length === 1 || id("detail").textContent !== text);
+    check("`n` moves to the next call", verdictCalls.length === 1 || id("detail").textContent !== text);
     press("p");
     check("`p` moves to the previous call", id("detail").textContent === text);
     press("/");
@@ -36,7 +36,7 @@
     const lost = [...id("missed").querySelectorAll("button")].find(button => button.textContent.startsWith("n2 did not get appends of n"));
     check("missed appends are listed for the partitioned member", lost?.textContent.includes(": partition (") && lost.textContent.includes("entries"));
     lost?.click();
-    check("clicking the missed appends shows their messages", wide() < d.end && visible.length <= MESSAGES && visible.some(m => m.to === 2 && m.lost === "partition"));
+    check("clicking the missed appends shows their messages", visibleSpan() < d.end && visible.length <= MESSAGES && visible.some(m => m.to === 2 && m.lost === "partition"));
     check("each message has a row", id("messages").querySelectorAll("tbody tr").length === visible.length);
     check("a lost message is labelled as lost", id("messages").textContent.includes("lost: partition"));
     press("m");
@@ -56,14 +56,14 @@
     press("h");
     check("the plan is shown", id("plan").textContent.includes("[[client]]"));
     check("nothing is wider than the screen", document.documentElement.scrollWidth <= window.innerWidth);
-    const light = colour => { const [r, g, b] = colour.match(/\d+/g).map(Number); return .3 * r + .6 * g + .1 * b; };
+    const luminance = colour => { const [r, g, b] = colour.match(/\d+/g).map(Number); return .3 * r + .6 * g + .1 * b; };
     const style = getComputedStyle(document.body);
-    check("the text has enough contrast", Math.abs(light(style.color) - light(style.backgroundColor)) > 150);
+    check("the text has enough contrast", Math.abs(luminance(style.color) - luminance(style.backgroundColor)) > 150);
     const isDark = matchMedia("(prefers-color-scheme: dark)").matches;
-    check("the background follows the preferred colour scheme", isDark === light(style.backgroundColor) < 128);
+    check("the background follows the preferred colour scheme", isDark === luminance(style.backgroundColor) < 128);
   } catch (error) {
-    wrong.push(String(error));
+    failures.push(String(error));
   }
   const scheme = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
-  parent.postMessage(`${scheme}, ${window.innerWidth} wide: ${wrong.length ? wrong.join("; ") : "everything works"}`, "*");
+  parent.postMessage(`${scheme}, ${window.innerWidth} wide: ${failures.length ? failures.join("; ") : "all checks passed"}`, "*");
 }

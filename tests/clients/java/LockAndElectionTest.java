@@ -22,10 +22,10 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Locks and elections, which the server keeps for its callers. */
+/** Tests the server's Lock and Election services. */
 @Timeout(60)
-class QueuesTest {
-    /** etcd has no code of its own for what they refuse. */
+class LockAndElectionTest {
+    /** Status code of a denied call. etcd reports errors of these services as UNKNOWN. */
     private static final ErrorCode DENIED = Members.IS_ETCD ? ErrorCode.UNKNOWN : ErrorCode.PERMISSION_DENIED;
 
     private static Client alice;
@@ -51,7 +51,7 @@ class QueuesTest {
         return client.getLeaseClient().grant(600).get().getID();
     }
 
-    private static long waitingFor(ByteSequence name) throws Exception {
+    private static long queueLength(ByteSequence name) throws Exception {
         GetOption all = GetOption.builder().isPrefix(true).withCountOnly(true).build();
         return alice.getKVClient().get(name, all).get().getCount();
     }
@@ -64,13 +64,13 @@ class QueuesTest {
         ByteSequence held = locks.lock(name, lease).get().getKey();
         assertEquals("app/door/" + Long.toHexString(lease), held.toString());
         CompletableFuture<ByteSequence> next = locks.lock(name, lease(alice)).thenApply(response -> response.getKey());
-        while (waitingFor(name) < 2) {
+        while (queueLength(name) < 2) {
             Thread.onSpinWait();
         }
         assertFalse(next.isDone());
         locks.unlock(held).get();
         locks.unlock(next.get()).get();
-        assertEquals(0, waitingFor(name));
+        assertEquals(0, queueLength(name));
     }
 
     @Test
@@ -94,7 +94,7 @@ class QueuesTest {
 
             @Override
             public void onCompleted() {
-                leaders.add("the end");
+                leaders.add("stream completed");
             }
         });
         assertEquals("first", leaders.take());
@@ -102,7 +102,7 @@ class QueuesTest {
         assertEquals("still first", leaders.take());
         CompletableFuture<LeaderKey> second =
                 elections.campaign(name, lease(alice), bytes("second")).thenApply(response -> response.getLeader());
-        while (waitingFor(name) < 2) {
+        while (queueLength(name) < 2) {
             Thread.onSpinWait();
         }
         elections.resign(first).get();
@@ -114,11 +114,11 @@ class QueuesTest {
     }
 
     @Test
-    void whoMayNot() throws Exception {
+    void callsWithoutPermissionAreDenied() throws Exception {
         ByteSequence name = bytes("app/x");
         long lease = lease(bob);
-        Members.assertRefused(DENIED, Members.DENIED, bob.getLockClient().lock(name, lease));
-        Members.assertRefused(DENIED, Members.DENIED, bob.getElectionClient().campaign(name, lease, name));
-        Members.assertRefused(DENIED, Members.DENIED, bob.getElectionClient().leader(name));
+        Members.assertCallFails(DENIED, Members.DENIED, bob.getLockClient().lock(name, lease));
+        Members.assertCallFails(DENIED, Members.DENIED, bob.getElectionClient().campaign(name, lease, name));
+        Members.assertCallFails(DENIED, Members.DENIED, bob.getElectionClient().leader(name));
     }
 }

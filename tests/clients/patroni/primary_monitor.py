@@ -7,14 +7,14 @@ import psycopg
 from node import Node
 
 
-class Onlooker:
+class PrimaryMonitor:
     def __init__(self, nodes: list[Node]):
         self.nodes = nodes
         self.connections: dict[str, psycopg.Connection] = {}
-        self.looks = 0
-        self.seen: str | None = None
+        self.polls = 0
+        self.violation: str | None = None
         self.stopping = threading.Event()
-        self.thread = threading.Thread(target=self.look_on, daemon=True)
+        self.thread = threading.Thread(target=self.poll, daemon=True)
         self.thread.start()
 
     def is_primary(self, node: Node) -> bool:
@@ -27,18 +27,18 @@ class Onlooker:
             self.connections.pop(node.name, None)
             return False
 
-    def look_on(self) -> None:
+    def poll(self) -> None:
         # Query the first node again after the second. If it was primary both times, it was also primary in between.
         while not self.stopping.wait(0.02):
             first, second = self.nodes
             if self.is_primary(first) and self.is_primary(second) and self.is_primary(first):
-                self.seen = f"{first.name} and {second.name} were primary at the same time"
-            self.looks += 1
+                self.violation = f"{first.name} and {second.name} were primary at the same time"
+            self.polls += 1
 
     def finish(self) -> None:
         self.stopping.set()
         self.thread.join()
         for connection in self.connections.values():
             connection.close()
-        assert self.seen is None, self.seen
-        assert self.looks > 100, f"the nodes were polled only {self.looks} times"
+        assert self.violation is None, self.violation
+        assert self.polls > 100, f"the nodes were polled only {self.polls} times"
