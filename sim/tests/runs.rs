@@ -72,7 +72,7 @@ fn run_that_exceeds_its_time_limit_is_stuck() {
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
     assert_eq!(
         run.verdict.sentence,
-        "the run was not over after 2000 ms of virtual time"
+        "the run did not finish within 2000 ms of virtual time"
     );
     assert!(
         !run.history.events.is_empty(),
@@ -283,11 +283,11 @@ fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
         ("kind = \"isolate\"\nmember = 2\nfor_ms = 3000", "partition"),
         (
             "kind = \"kill\"\nmember = 2\nfor_ms = 1000",
-            "receiver away",
+            "receiver unavailable",
         ),
         (
             "kind = \"pause\"\nmember = 2\nfor_ms = 3000",
-            "receiver away",
+            "receiver unavailable",
         ),
         (
             "kind = \"messages\"\nfates = { lost = 0.3, twice = 0.2, late = 0.2, ms = [0, 100] }\nfor_ms = 500",

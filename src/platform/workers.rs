@@ -31,7 +31,7 @@ pub struct Workers {
     workers: Arc<Semaphore>,
     /// One permit per caller, whether its job is running or waiting.
     callers: Semaphore,
-    threads: world::WorkerThreads,
+    threads: imp::WorkerThreads,
 }
 
 impl Workers {
@@ -44,7 +44,7 @@ impl Workers {
         Workers {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
-            threads: world::WorkerThreads::new(),
+            threads: imp::WorkerThreads::new(),
         }
     }
 
@@ -63,7 +63,7 @@ impl Workers {
         let done = async {
             let worker = workers.acquire_owned().await;
             let worker = worker.map_err(|error| WorkError::Died(error.to_string()))?;
-            world::simulate_job_time().await;
+            imp::simulate_job_time().await;
             // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
                 let done = job();
@@ -78,11 +78,11 @@ impl Workers {
 }
 
 /// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.
-pub struct BackgroundPool(world::WorkerThreads);
+pub struct BackgroundPool(imp::WorkerThreads);
 
 impl Default for BackgroundPool {
     fn default() -> BackgroundPool {
-        BackgroundPool(world::WorkerThreads::new())
+        BackgroundPool(imp::WorkerThreads::new())
     }
 }
 
@@ -100,7 +100,7 @@ impl BackgroundPool {
 }
 
 #[cfg(not(simulated))]
-mod world {
+mod imp {
     use super::WorkError;
     use crate::platform::thread_priority::lower_priority;
     use std::io;
@@ -149,7 +149,7 @@ mod world {
 }
 
 #[cfg(simulated)]
-mod world {
+mod imp {
     use super::WorkError;
     use crate::platform::random_bytes;
     use std::time::Duration;

@@ -63,7 +63,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         what: PlanArgs,
         /// Time limit for shrinking, in minutes [default: 1]
-        #[arg(long, value_name = "M", value_parser = minutes)]
+        #[arg(long, value_name = "M", value_parser = parse_minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
         server: SimulationOptions,
@@ -83,7 +83,7 @@ pub(crate) enum Command {
         all: bool,
         #[command(flatten)]
         seeds: SeedArgs,
-        #[arg(long, value_name = "P", help = profile_help("Runs generated plans of this profile instead of scenarios"), value_parser = profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
+        #[arg(long, value_name = "P", help = profile_help("Runs generated plans of this profile instead of scenarios"), value_parser = parse_profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
         profile: Option<Profile>,
         #[command(flatten)]
         server: SimulationOptions,
@@ -91,7 +91,7 @@ pub(crate) enum Command {
         output: OutputOptions,
     },
     /// Searches for each planted bug and reports which property detected it, and how quickly
-    #[command(after_help = known_bugs())]
+    #[command(after_help = planted_bugs_help())]
     Bugs(BugsArgs),
     /// Writes an HTML report of a stored history, or summarises a directory of `run` or `fuzz` results
     Report {
@@ -114,7 +114,7 @@ pub(crate) enum Command {
         /// History files, or directories that contain them
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
-        #[arg(long, value_name = "M", help = model_help(), value_parser = model)]
+        #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
         model: Option<Object>,
         #[command(flatten)]
         output: OutputOptions,
@@ -127,7 +127,7 @@ pub(crate) struct FuzzArgs {
     #[command(flatten)]
     pub(crate) seeds: SeedArgs,
     /// Stops after M minutes; without --seeds, it starts at seed 1
-    #[arg(long, value_name = "M", value_parser = minutes)]
+    #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
     /// Resumes the fuzz session whose results are in the report directory
     #[arg(long)]
@@ -136,10 +136,10 @@ pub(crate) struct FuzzArgs {
     /// scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = profile, default_value = "default")]
+    #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]
     pub(crate) profile: Profile,
     /// Splits the seeds into N equal shards and runs shard I
-    #[arg(long, value_name = "I/N", value_parser = shard)]
+    #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     pub(crate) shard: Option<Shard>,
     #[command(flatten)]
     options: CommonOptions,
@@ -159,7 +159,7 @@ pub(crate) struct BugsArgs {
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
     /// Time limit for each bug in minutes, with --random
-    #[arg(long, value_name = "M", value_parser = minutes, requires = "random")]
+    #[arg(long, value_name = "M", value_parser = parse_minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
     server: SimulationOptions,
@@ -178,7 +178,7 @@ pub(crate) struct PlanArgs {
     /// Scenario to run if the argument is a seed
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
-    #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
+    #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<Profile>,
     /// Seed for a plan file [default: the plan's first pinned seed]
     #[arg(long, value_name = "N")]
@@ -230,7 +230,7 @@ impl Args {
     }
 }
 
-/// Returns the help text `what`, followed by the names of all profiles.
+/// Returns `description`, followed by the names of all profiles.
 fn profile_help(description: &str) -> String {
     format!("{description}: {}", profile_names())
 }
@@ -239,9 +239,9 @@ fn profile_names() -> String {
     Profile::ALL.map(Profile::name).join(", ")
 }
 
-fn profile(name: &str) -> Result<Profile, String> {
+fn parse_profile(name: &str) -> Result<Profile, String> {
     let names = profile_names();
-    Profile::named(name).ok_or_else(|| format!("there is no such profile, only {names}"))
+    Profile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
 }
 
 /// Returns the comma-separated names of the models for Jepsen histories.
@@ -254,9 +254,9 @@ fn model_help() -> String {
     format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
 }
 
-fn model(name: &str) -> Result<Object, String> {
+fn parse_model(name: &str) -> Result<Object, String> {
     let named = Object::ALL.into_iter().find(|object| object.name() == name);
-    named.ok_or_else(|| format!("there is no such model, only {}", model_names()))
+    named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
 }
 
 /// One of several equal parts of a seed range, as given by `--shard I/N`.
@@ -302,7 +302,7 @@ impl std::fmt::Display for Shard {
     }
 }
 
-fn shard(text: &str) -> Result<Shard, String> {
+fn parse_shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/');
     let number = |text: &str| text.parse::<u64>().ok();
     match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
@@ -313,14 +313,14 @@ fn shard(text: &str) -> Result<Shard, String> {
 }
 
 /// Returns the list of planted bugs for the end of `bugs --help`.
-fn known_bugs() -> String {
+fn planted_bugs_help() -> String {
     format!("Planted bugs:\n  {}", bug_names().join("\n  "))
 }
 
 /// Maximum value of `--minutes`, about ten weeks.
 const MINUTES_MAX: f64 = 100_000.0;
 
-fn minutes(text: &str) -> Result<Duration, String> {
+fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|error| format!("{error}"))?;
     if !(0.0..=MINUTES_MAX).contains(&minutes) {
         return Err(format!(
@@ -338,14 +338,14 @@ pub(crate) struct SeedArgs {
     #[arg(long, value_name = "N", conflicts_with = "seeds")]
     pub(crate) seed: Option<u64>,
     /// Runs this inclusive range of seeds: 1..500 is 500 seeds
-    #[arg(long, value_name = "A..B", value_parser = seed_range)]
+    #[arg(long, value_name = "A..B", value_parser = parse_seed_range)]
     pub(crate) seeds: Option<RangeInclusive<u64>>,
 }
 
 /// Maximum number of seeds per command. Without a limit, a typo could start a run that takes years.
 pub(crate) const SEEDS_MAX: u64 = 10_000_000;
 
-fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
+fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
     let number = |text: &str| {
         text.parse::<u64>()
@@ -387,42 +387,45 @@ mod tests {
 
     #[test]
     fn seed_ranges_include_both_ends() {
-        assert_eq!(seed_range("1..500"), Ok(1..=500));
-        assert_eq!(seed_range("7..=9"), Ok(7..=9));
-        assert_eq!(seed_range("3..3"), Ok(3..=3));
-        assert_eq!(seed_range("5..4"), Err("5 is larger than 4".to_owned()));
-        assert_eq!(seed_range("5"), Ok(5..=5));
+        assert_eq!(parse_seed_range("1..500"), Ok(1..=500));
+        assert_eq!(parse_seed_range("7..=9"), Ok(7..=9));
+        assert_eq!(parse_seed_range("3..3"), Ok(3..=3));
         assert_eq!(
-            seed_range("a..4"),
+            parse_seed_range("5..4"),
+            Err("5 is larger than 4".to_owned())
+        );
+        assert_eq!(parse_seed_range("5"), Ok(5..=5));
+        assert_eq!(
+            parse_seed_range("a..4"),
             Err("\"a\": invalid digit found in string".to_owned())
         );
         assert_eq!(
-            seed_range("0..18446744073709551615"),
+            parse_seed_range("0..18446744073709551615"),
             Err("more than 10000000 seeds".to_owned())
         );
     }
 
     #[test]
     fn minutes_accepts_fractions_and_rejects_invalid_values() {
-        assert_eq!(minutes("0.5"), Ok(Duration::from_secs(30)));
+        assert_eq!(parse_minutes("0.5"), Ok(Duration::from_secs(30)));
         for wrong in ["-1", "NaN", "inf", "1e9", "soon"] {
-            assert!(minutes(wrong).is_err(), "{wrong}");
+            assert!(parse_minutes(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
     fn every_seed_is_in_exactly_one_shard() {
         for of in 1..=7 {
-            let shares =
+            let shards =
                 (1..=of).map(|number| SeedSequence::of(&(5..=24), Some(Shard { number, of })));
-            let seeds = shares.flat_map(|share| (0..share.count).map(move |index| share.at(index)));
+            let seeds = shards.flat_map(|shard| (0..shard.count).map(move |index| shard.at(index)));
             let mut seeds: Vec<u64> = seeds.collect();
             seeds.sort_unstable();
-            assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shares");
+            assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shards");
         }
         let last_of_many = Shard { number: 9, of: 9 };
         assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
-        assert_eq!(shard("2/4"), Ok(Shard { number: 2, of: 4 }));
+        assert_eq!(parse_shard("2/4"), Ok(Shard { number: 2, of: 4 }));
         for (wrong, why) in [
             ("0/4", "there is no shard 0 of 4"),
             ("5/4", "there is no shard 5 of 4"),
@@ -430,7 +433,7 @@ mod tests {
             ("2", "expected two numbers separated by /, such as 2/4"),
             ("a/b", "expected two numbers separated by /, such as 2/4"),
         ] {
-            assert_eq!(shard(wrong), Err(why.to_owned()));
+            assert_eq!(parse_shard(wrong), Err(why.to_owned()));
         }
     }
 

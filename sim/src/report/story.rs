@@ -122,7 +122,7 @@ fn call_event(call: &ReportCall, named: bool) -> (u64, KeyEvent) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
-        "{} asks n{}: {} (call {}{}{}): {}",
+        "{} sends to n{}: {} (call {}{}{}): {}",
         call.client,
         call.member,
         call.op,

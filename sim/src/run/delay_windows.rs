@@ -85,7 +85,7 @@ impl DelayWindowTracker {
         let at = DelayWindow::ALL
             .iter()
             .position(|known| *known == window)
-            .expect("Window::ALL lists every delay window");
+            .expect("DelayWindow::ALL lists every delay window");
         self.stats().counts[at] += 1;
     }
 

@@ -67,9 +67,9 @@ impl OutcomeCounts {
     /// minimums were reached.
     pub(crate) fn shortfall(&self, expect: &RunExpectations, marks: &Marks) -> Option<String> {
         let counts = [
-            ("logins that succeed", self.logins_ok, expect.logins_ok),
+            ("successful logins", self.logins_ok, expect.logins_ok),
             (
-                "logins that are refused",
+                "rejected logins",
                 self.logins_refused,
                 expect.logins_refused,
             ),
@@ -87,11 +87,11 @@ impl OutcomeCounts {
             .into_iter()
             .chain(coverage)
             .filter(|(_, count, minimum)| count < minimum)
-            .map(|(name, count, minimum)| format!("{name}: {count} of at least {minimum}"))
+            .map(|(name, count, minimum)| format!("{name}: {count}, expected at least {minimum}"))
             .collect();
         (!below_minimum.is_empty()).then(|| {
             format!(
-                "the run saw too little to prove anything ({})",
+                "the run did not reach the coverage that the plan expects ({})",
                 below_minimum.join("; ")
             )
         })
@@ -289,8 +289,8 @@ mod tests {
         expect.marks.insert("commit-to-publish".into(), 1);
         assert_eq!(
             counts.shortfall(&expect, &Marks::new()).unwrap(),
-            "the run saw too little to prove anything (allowed key-value calls: 2 of at least 3; commit-to-publish: 0 \
-             of at least 1)"
+            "the run did not reach the coverage that the plan expects (allowed key-value calls: 2, \
+             expected at least 3; commit-to-publish: 0, expected at least 1)"
         );
     }
 }

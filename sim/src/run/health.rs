@@ -58,7 +58,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 if is_unanswered(outcome) && !is_starting && !defragmented.contains(&member) {
                     let (op, outcome) = (words::describe_op(op), words::outcome(outcome));
                     let sentence = format!(
-                        "nothing has failed, yet n{member} did not serve call {call}, {op}: {outcome}"
+                        "no fault was injected, but n{member} did not serve call {call}, {op}: {outcome}"
                     );
                     return Some(Verdict::violation(SLOW_PROGRESS, sentence, vec![*call]));
                 }
@@ -93,7 +93,7 @@ fn is_unanswered(outcome: &Outcome) -> bool {
 
 fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
     let ms = at_us / 1_000;
-    let lost = format!("nothing has failed, yet n{leader} lost its leadership at {ms} ms");
+    let lost = format!("no fault was injected, but n{leader} lost leadership at {ms} ms");
     match maintenance {
         Some((call, op)) => {
             let sentence = format!("{lost}, after call {call}, {}", words::describe_op(op));

@@ -134,7 +134,7 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
             Ok(Ok(login)) => token = login.or(token),
             Ok(Err(failure)) => failures.push(failure),
             Err(error) => failures.push(LivenessFailure::TimedOut(format!(
-                "a proof of liveness ended early: {error}"
+                "a task of the liveness check failed: {error}"
             ))),
         }
     }
@@ -150,7 +150,7 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
             let probed = clients.spawn(async move { record_hashes(&context, token).await });
             probed
                 .await
-                .unwrap_or_else(|error| Err(format!("reading the hashes ended early: {error}")))
+                .unwrap_or_else(|error| Err(format!("cannot read the hashes: {error}")))
                 .map_err(LivenessFailure::TimedOut)
         }
     }
@@ -280,7 +280,7 @@ impl LivenessClient {
                     return Err(LivenessFailure::TokenLimitReached);
                 }
                 return Err(LivenessFailure::TimedOut(format!(
-                    "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last_error}",
+                    "n{} did not serve \"{}\" within {} s after all faults were healed; the last attempt, call {}, failed with {last_error}",
                     self.member,
                     words::describe_op(op),
                     self.limits.service.as_secs(),
@@ -319,7 +319,7 @@ async fn record_hashes(context: &Arc<RunContext>, mut token: Option<Token>) -> R
         for task in request_hashes(by_member, token.as_ref(), limits.call) {
             let (member, caller, hashes) = task
                 .await
-                .map_err(|error| format!("reading the hashes ended early: {error}"))?;
+                .map_err(|error| format!("cannot read the hashes: {error}"))?;
             callers.insert(member, caller);
             match hashes {
                 Ok(hashes) => {
@@ -351,7 +351,7 @@ async fn record_hashes(context: &Arc<RunContext>, mut token: Option<Token>) -> R
         }
         if all_responded_at.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
             return Err(format!(
-                "the members were not seen at one applied index within {} s without work ({})",
+                "the members did not report the same applied index within {} s after the workload ended ({})",
                 start.elapsed().as_secs(),
                 statuses.join(", ")
             ));
@@ -375,7 +375,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
         if start.elapsed() >= limit {
             let seconds = limit.as_secs();
             return Err(format!(
-                "the learner n{learner} has not applied index {index} {seconds} s after the voters"
+                "the learner n{learner} did not apply index {index} within {seconds} s after the voters"
             ));
         }
         sleep(RETRY_DELAY).await;

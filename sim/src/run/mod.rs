@@ -191,13 +191,13 @@ fn simulate(
     log: Option<Dispatch>,
     recorder: &Recorder,
 ) -> (thread::Result<PhaseResults>, Marks) {
-    let (passages_sender, marks) = std::sync::mpsc::channel();
+    let (tracker_sender, marks) = std::sync::mpsc::channel();
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
         plant(bug);
-        let passages = DelayWindowTracker::install(&plan, seed, recorder.clone());
+        let tracker = DelayWindowTracker::install(&plan, seed, recorder.clone());
         // The send cannot fail, because the receiver outlives the thread.
-        let _ = passages_sender.send(passages.clone());
+        let _ = tracker_sender.send(tracker.clone());
         recorder.observe_messages();
         let mut config = madsim::Config::default();
         config.net.send_latency = latency_range(plan.network.latency_ms);
@@ -205,7 +205,7 @@ fn simulate(
         let simulate = || {
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
-            runtime.block_on(run_phases(plan, seed, recorder, passages))
+            runtime.block_on(run_phases(plan, seed, recorder, tracker))
         };
         // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
         match log {
@@ -218,13 +218,13 @@ fn simulate(
         .stack_size(SIMULATION_STACK);
     let phase_results = match thread.spawn(simulation) {
         Ok(running) => running.join(),
-        Err(error) => {
-            Err(Box::new(format!("no thread for the simulation: {error}")) as Box<dyn Any + Send>)
-        }
+        Err(error) => Err(
+            Box::new(format!("cannot start the simulation thread: {error}")) as Box<dyn Any + Send>,
+        ),
     };
     let marks = marks
         .try_recv()
-        .map(|passages| passages.marks())
+        .map(|tracker| tracker.marks())
         .unwrap_or_default();
     (phase_results, marks)
 }
@@ -233,40 +233,42 @@ async fn run_phases(
     plan: Arc<Plan>,
     seed: u64,
     recorder: Recorder,
-    passages: DelayWindowTracker,
+    tracker: DelayWindowTracker,
 ) -> PhaseResults {
-    let world = Arc::new(RunContext {
+    let context = Arc::new(RunContext {
         cluster: Cluster::boot(&plan, seed, &recorder),
         labels: Labels::new(&plan),
         plan,
         seed,
         recorder,
     });
-    let clients = world.cluster.clients().clone();
-    let setup = clients.spawn(client::set_up(world.site())).await;
+    let clients = context.cluster.clients().clone();
+    let setup = clients.spawn(client::set_up(context.site())).await;
     let setup = setup.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string())));
     if setup.is_ok() {
-        run_safety_phase(&world).await;
+        run_safety_phase(&context).await;
     }
-    world.cluster.heal();
-    passages.heal().await;
-    world.recorder.event(What::Healed);
+    context.cluster.heal();
+    tracker.heal().await;
+    context.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
-        liveness::check(&world).await
+        liveness::check(&context).await
     } else {
         Ok(())
     };
-    world.recorder.add_to_trace(&world.cluster.io_counters());
-    world.recorder.add_to_trace(&[madsim::rand::random()]);
-    world.cluster.shut_down().await;
+    context
+        .recorder
+        .add_to_trace(&context.cluster.io_counters());
+    context.recorder.add_to_trace(&[madsim::rand::random()]);
+    context.cluster.shut_down().await;
     PhaseResults { setup, liveness }
 }
 
 /// Runs the clients and injects the faults until every client has finished.
-async fn run_safety_phase(world: &Arc<RunContext>) {
-    let faults = faults::start(world);
-    let machine = world.cluster.clients();
-    let planned = world.plan.clients.iter().enumerate();
+async fn run_safety_phase(context: &Arc<RunContext>) {
+    let faults = faults::start(context);
+    let machine = context.cluster.clients();
+    let planned = context.plan.clients.iter().enumerate();
     let named = planned.flat_map(|(planned, client)| {
         let names = client.names().into_iter();
         names.map(move |name| (planned, name))
@@ -274,7 +276,7 @@ async fn run_safety_phase(world: &Arc<RunContext>) {
     let clients: Vec<_> = (1..)
         .zip(named)
         .map(|(number, (planned, name))| {
-            machine.spawn(client::run(world.site(), planned, name, number))
+            machine.spawn(client::run(context.site(), planned, name, number))
         })
         .collect();
     for client in clients {
@@ -304,7 +306,7 @@ fn simulator_failure(
         ));
     }
     if let Some((member, stop, cause)) = record.unexpected_stops.first() {
-        let sentence = format!("n{member} stopped by itself: {cause}");
+        let sentence = format!("n{member} stopped unexpectedly: {cause}");
         return Some(match stop {
             // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
             // violation.
@@ -329,7 +331,7 @@ fn simulator_failure(
         Err(SetupFailure::Stuck(sentence)) => {
             let mut sentence = sentence.clone();
             if !plan.windows.is_empty() {
-                sentence.push_str("; the plan's windows delay the set-up too");
+                sentence.push_str("; the plan's delay windows also slow down the setup");
             }
             return Some(no_progress_verdict(plan, sentence));
         }
@@ -341,14 +343,14 @@ fn simulator_failure(
         }
         Err(liveness::LivenessFailure::TokenLimitReached) => {
             let sentence = format!(
-                "the final check needs a token for each member, and tokens.total_max = {} leaves no room for them",
+                "the liveness check needs one token per member, but tokens.total_max = {} is too low",
                 plan.tokens.total_max
             );
             return Some(failure_verdict(VerdictKind::Undecided, PROGRESS, sentence));
         }
     }
     if record.overflowed {
-        let sentence = format!("more than {EVENTS_MAX} events");
+        let sentence = format!("the history has more than {EVENTS_MAX} events");
         return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
@@ -389,7 +391,7 @@ fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
         .unwrap_or("a panic without a message");
     if text.starts_with(TIME_LIMIT_PANIC) {
         let sentence = format!(
-            "the run was not over after {} ms of virtual time",
+            "the run did not finish within {} ms of virtual time",
             plan.limit_ms
         );
         failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
@@ -397,7 +399,7 @@ fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
         failure_verdict(
             VerdictKind::Stuck,
             PROGRESS,
-            "everybody waits and nothing will ever happen".to_owned(),
+            "deadlock: all tasks are blocked and no timer is pending".to_owned(),
         )
     } else {
         failure_verdict(VerdictKind::Violation, PANIC, format!("panic: {text}"))
@@ -417,7 +419,7 @@ fn unmet_run_expectation(
         && gap.duration > Duration::from_millis(max_gap_ms)
     {
         let sentence = format!(
-            "client \"{}\" got no answer for {} ms from call {} on; the scenario allows {max_gap_ms} ms",
+            "client \"{}\" got no definite response for {} ms, starting at call {}; the scenario allows {max_gap_ms} ms",
             gap.client,
             gap.duration.as_millis(),
             gap.call

@@ -85,7 +85,7 @@ fn invalid_arguments_for_generated_plans_exit_2() {
         ),
         (
             &["fuzz", "--seed", "1", "--profile", "disc"],
-            "there is no such profile, only default, auth, disk",
+            "unknown profile; expected one of default, auth, disk",
         ),
         (
             &["replay", SINGLE, "--profile", "disk"],

@@ -39,7 +39,7 @@ fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
     assert_eq!(line["ops"], 4);
     let refused = format!("{stale}:2:32: the model kv does not know `:write`");
     assert_rejected(report.path(), &["check", "--model", "kv", &stale], &refused);
-    let unknown = "there is no such model, only register, cas-register, kv";
+    let unknown = "unknown model; expected one of register, cas-register, kv";
     assert_rejected(
         report.path(),
         &["check", "--model", "queue", &stale],
@@ -103,7 +103,7 @@ fn check_distinguishes_stuck_completed_and_old_format_histories() {
     let unknown_end_note = "whether all went on";
     for (limit_ms, code, expected) in [
         (60_000, 0, ": ok"),
-        (100, 3, ": stuck P17: the run was not over"),
+        (100, 3, ": stuck P17: the run did not finish"),
     ] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
         let limited = text.replacen(

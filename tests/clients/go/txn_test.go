@@ -18,7 +18,7 @@ func TestTxnComparisons(t *testing.T) {
 	revision, read := created.Header.Revision, clientv3.OpGet("app/txn/key")
 	for _, test := range []struct {
 		comparison clientv3.Cmp
-		want      bool
+		want       bool
 	}{
 		{clientv3.Compare(clientv3.Value("app/txn/key"), "=", "m"), true},
 		{clientv3.Compare(clientv3.Value("app/txn/key"), ">", "m"), false},

@@ -16,7 +16,7 @@ impl Cluster {
         let server = self.server(member);
         let disk = server.machine.disk();
         self.recorder.fault(format!(
-            "n{member} has power for {operations} more operations of its disk"
+            "power cut scheduled on n{member} after {operations} more disk operations"
         ));
         server.power_cut_armed.store(true, Ordering::Relaxed);
         disk.set_fuse(Some(operations));
@@ -49,8 +49,9 @@ impl Cluster {
     /// Corrupts up to `bytes` bytes on a member's disk (bit rot).
     pub(crate) fn rot(&self, member: u64, bytes: u64) {
         let changed = self.machine(member).disk().rot(bytes);
-        self.recorder
-            .fault(format!("{changed} bytes on the disk of n{member} rot"));
+        self.recorder.fault(format!(
+            "bit rot corrupts {changed} bytes on the disk of n{member}"
+        ));
     }
 
     /// Kills a member and wipes its disk. The member is then out of service, because its peers correctly reject it.
@@ -59,9 +60,8 @@ impl Cluster {
         let server = self.server(member);
         server.out_of_service.store(true, Ordering::Relaxed);
         server.machine.disk().wipe();
-        self.recorder.fault(format!(
-            "n{member} has an empty disk in the place of its own"
-        ));
+        self.recorder
+            .fault(format!("the disk of n{member} is wiped"));
     }
 
     /// Boots a member whose disk was wiped by [`Cluster::lose_disk`].

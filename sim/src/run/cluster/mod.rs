@@ -438,11 +438,14 @@ fn record_exit(
         return;
     }
     if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &result {
-        recorder.fault(format!("n{member} stays away: {refused}"));
+        recorder.fault(format!("n{member} did not start: {refused}"));
         return;
     }
     let (stop, cause) = match result {
-        Ok(()) => (StopReason::Other, "it ended without being asked".to_owned()),
+        Ok(()) => (
+            StopReason::Other,
+            "the server exited without an error or a shutdown request".to_owned(),
+        ),
         Err(error) => (StopReason::of(&error), error.to_string()),
     };
     if disk.has_no_power() {

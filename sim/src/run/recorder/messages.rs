@@ -161,7 +161,7 @@ impl MessageLog {
             (Outage::LinkCut(to, from), "partition"),
             (Outage::Isolated(from), "partition"),
             (Outage::Isolated(to), "partition"),
-            (Outage::DownOrPaused(to), "receiver away"),
+            (Outage::DownOrPaused(to), "receiver unavailable"),
             (Outage::DownOrPaused(from), "sender stopped"),
         ];
         let encountered = reasons.iter().filter_map(|(outage, reason)| {
@@ -228,7 +228,10 @@ mod tests {
             // The outage had already ended, or affected other members.
             (&[(LinkCut(1, 2), 3_000_000, 4_000_000)], "no connection"),
             (&[(LinkCut(1, 3), 4_000_000, 6_000_000)], "no connection"),
-            (&[(DownOrPaused(2), 4_000_000, 6_000_000)], "receiver away"),
+            (
+                &[(DownOrPaused(2), 4_000_000, 6_000_000)],
+                "receiver unavailable",
+            ),
             (&[(DownOrPaused(1), 5_000_001, 6_000_000)], "sender stopped"),
             (
                 &[

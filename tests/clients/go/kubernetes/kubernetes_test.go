@@ -17,7 +17,9 @@ var storageTests = []struct {
 	name string
 	run  func(context.Context, *testing.T, *store)
 }{
-	{"create", func(ctx context.Context, t *testing.T, s *store) { storagetesting.RunTestCreate(ctx, t, s, s.assertStored) }},
+	{"create", func(ctx context.Context, t *testing.T, s *store) {
+		storagetesting.RunTestCreate(ctx, t, s, s.assertStored)
+	}},
 	{"create with TTL", adaptStorageTest(storagetesting.RunTestCreateWithTTL)},
 	{"create an existing key", adaptStorageTest(storagetesting.RunTestCreateWithKeyExist)},
 	{"get", adaptStorageTest(storagetesting.RunTestGet)},
