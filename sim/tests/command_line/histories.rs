@@ -39,7 +39,7 @@ fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
     assert_eq!(line["ops"], 4);
     let refused = format!("{stale}:2:32: the model kv does not support `:write`");
     assert_rejected(report.path(), &["check", "--model", "kv", &stale], &refused);
-    let unknown = "there is no such model, only register, cas-register, kv";
+    let unknown = "unknown model; expected one of register, cas-register, kv";
     assert_rejected(
         report.path(),
         &["check", "--model", "queue", &stale],
@@ -108,7 +108,7 @@ fn check_distinguishes_stuck_completed_and_old_format_histories() {
     let stuck = ": stuck P17: progress or expiry was not on time
     property: P17 (liveness and expiry)
     expected: the cluster recovers after faults, and tokens, leases and old revisions expire on time
-    observed: the run was not over";
+    observed: the run did not finish";
     for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 3, stuck)] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
         let limited = text.replacen(
