@@ -20,10 +20,10 @@ pub struct RangeRequest {
     pub key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: ::prost::bytes::Bytes,
-    /// 0: no limit
+    /// 0 means no limit
     #[prost(int64, tag = "3")]
     pub limit: i64,
-    /// 0: the newest
+    /// 0 means the latest revision
     #[prost(int64, tag = "4")]
     pub revision: i64,
     #[prost(enumeration = "range_request::SortOrder", tag = "5")]
@@ -140,11 +140,11 @@ pub struct RangeResponse {
     pub kvs: ::prost::alloc::vec::Vec<super::mvccpb::KeyValue>,
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// keys in the range, whatever the limit
+    /// number of keys in the range, regardless of the limit
     #[prost(int64, tag = "4")]
     pub count: i64,
 }
-/// Together the parts are the answer. Only the last one has a header, the count, and whether there are more.
+/// One chunk of a range response. Only the last chunk sets `header`, `count` and `more`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RangeStreamResponse {
     #[prost(message, optional, tag = "1")]
@@ -416,10 +416,10 @@ pub struct DowngradeInfo {
 pub struct AlarmRequest {
     #[prost(enumeration = "alarm_request::AlarmAction", tag = "1")]
     pub action: i32,
-    /// 0: all members
+    /// 0 means all members
     #[prost(uint64, tag = "2")]
     pub member_id: u64,
-    /// NONE: all kinds
+    /// NONE means all alarm types
     #[prost(enumeration = "AlarmType", tag = "3")]
     pub alarm: i32,
 }
@@ -494,7 +494,7 @@ pub struct SnapshotRequest {}
 pub struct SnapshotResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// after this blob
+    /// number of bytes that follow this blob
     #[prost(uint64, tag = "2")]
     pub remaining_bytes: u64,
     #[prost(bytes = "bytes", tag = "3")]
@@ -573,13 +573,13 @@ pub mod downgrade_request {
 pub struct DowngradeResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// the cluster's
+    /// the cluster version
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HashKvRequest {
-    /// 0: the newest
+    /// 0 means the latest revision
     #[prost(int64, tag = "1")]
     pub revision: i64,
 }
@@ -593,9 +593,9 @@ pub struct HashKvResponse {
     pub compact_revision: i64,
     #[prost(int64, tag = "4")]
     pub hash_revision: i64,
-    /// Ours, with numbers far from etcd's: so that members can be compared in what etcd's hash does not cover.
+    /// Gatehouse extensions, numbered far above etcd's fields. They cover the state that etcd's hash omits.
     ///
-    /// users, roles, tokens, flag and revisions
+    /// hash of the users, roles, tokens, auth flag and auth revisions
     #[prost(uint64, tag = "1000")]
     pub auth_hash: u64,
     /// the log index that both hashes describe
@@ -819,20 +819,20 @@ pub struct WatchCreateRequest {
     pub key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: ::prost::bytes::Bytes,
-    /// 0: from the next change on
+    /// 0 starts at the next change
     #[prost(int64, tag = "3")]
     pub start_revision: i64,
-    /// say the revision now and then while nothing happens
+    /// send the current revision periodically while there are no events
     #[prost(bool, tag = "4")]
     pub progress_notify: bool,
     #[prost(enumeration = "watch_create_request::FilterType", repeated, tag = "5")]
     pub filters: ::prost::alloc::vec::Vec<i32>,
     #[prost(bool, tag = "6")]
     pub prev_kv: bool,
-    /// 0: the server chooses
+    /// if 0, the server assigns the ID
     #[prost(int64, tag = "7")]
     pub watch_id: i64,
-    /// large answers may come in pieces
+    /// allow large responses to be split into fragments
     #[prost(bool, tag = "8")]
     pub fragment: bool,
 }
@@ -886,19 +886,19 @@ pub struct WatchProgressRequest {}
 pub struct WatchResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// -1: for all watches of the stream
+    /// -1 addresses all watches of the stream
     #[prost(int64, tag = "2")]
     pub watch_id: i64,
     #[prost(bool, tag = "3")]
     pub created: bool,
     #[prost(bool, tag = "4")]
     pub canceled: bool,
-    /// not 0: the watch wanted what has been compacted
+    /// non-zero if the watch needs a revision that has been compacted
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
     #[prost(string, tag = "6")]
     pub cancel_reason: ::prost::alloc::string::String,
-    /// more of the same revision follows
+    /// more events of the same revision follow
     #[prost(bool, tag = "7")]
     pub fragment: bool,
     #[prost(message, repeated, tag = "11")]
@@ -909,7 +909,7 @@ pub struct LeaseGrantRequest {
     /// seconds
     #[prost(int64, tag = "1")]
     pub ttl: i64,
-    /// 0: the server chooses
+    /// if 0, the server assigns the ID
     #[prost(int64, tag = "2")]
     pub id: i64,
 }
@@ -945,7 +945,7 @@ pub struct LeaseKeepAliveResponse {
     pub header: ::core::option::Option<ResponseHeader>,
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// 0: there is no such lease
+    /// 0 if the lease does not exist
     #[prost(int64, tag = "3")]
     pub ttl: i64,
 }
@@ -962,7 +962,7 @@ pub struct LeaseTimeToLiveResponse {
     pub header: ::core::option::Option<ResponseHeader>,
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// what is left, seconds; -1: there is no such lease
+    /// remaining seconds; -1 if the lease does not exist
     #[prost(int64, tag = "3")]
     pub ttl: i64,
     #[prost(int64, tag = "4")]
@@ -988,7 +988,7 @@ pub struct LeaseLeasesResponse {
 pub struct Member {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// empty: it has not started yet
+    /// empty if the member has not started yet
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "3")]
@@ -1191,7 +1191,7 @@ pub mod kv_client {
             req.extensions_mut().insert(GrpcMethod::new("etcdserverpb.KV", "Range"));
             self.inner.unary(req, path, codec).await
         }
-        /// Since etcd 3.7: the same answer in parts.
+        /// Like Range, but streams the response in chunks. Added in etcd 3.7.
         pub async fn range_stream(
             &mut self,
             request: impl tonic::IntoRequest<super::RangeRequest>,
@@ -1322,7 +1322,7 @@ pub mod kv_server {
             >
             + std::marker::Send
             + 'static;
-        /// Since etcd 3.7: the same answer in parts.
+        /// Like Range, but streams the response in chunks. Added in etcd 3.7.
         async fn range_stream(
             &self,
             request: tonic::Request<super::RangeRequest>,
@@ -1810,7 +1810,7 @@ pub mod watch_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Many watches share a stream; each has an id in it.
+        /// One stream carries many watches, each identified by a watch ID.
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::WatchRequest>,
@@ -1853,7 +1853,7 @@ pub mod watch_server {
             >
             + std::marker::Send
             + 'static;
-        /// Many watches share a stream; each has an id in it.
+        /// One stream carries many watches, each identified by a watch ID.
         async fn watch(
             &self,
             request: tonic::Request<tonic::Streaming<super::WatchRequest>>,

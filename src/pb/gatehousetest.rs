@@ -91,7 +91,7 @@ pub mod probe_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Waits `delay_ms`, then answers with the request.
+        /// Waits `delay_ms`, then returns the request.
         pub async fn echo(
             &mut self,
             request: impl tonic::IntoRequest<super::Item>,
@@ -172,7 +172,7 @@ pub mod probe_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ProbeServer.
     #[async_trait]
     pub trait Probe: std::marker::Send + std::marker::Sync + 'static {
-        /// Waits `delay_ms`, then answers with the request.
+        /// Waits `delay_ms`, then returns the request.
         async fn echo(
             &self,
             request: tonic::Request<super::Item>,

@@ -9,7 +9,7 @@ pub struct Lease {
     /// seconds
     #[prost(int64, tag = "2")]
     pub ttl: i64,
-    /// seconds left at the last checkpoint since the last renewal; 0: there was none
+    /// seconds left at the last checkpoint; 0 if there was none since the last renewal
     #[prost(int64, tag = "3")]
     pub remaining_ttl: i64,
 }

@@ -6,7 +6,7 @@
 pub struct KeyValue {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
-    /// revision of the put that created the key since it was last absent
+    /// revision of the put that most recently created the key
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
     /// revision of the last put
@@ -17,7 +17,7 @@ pub struct KeyValue {
     pub version: i64,
     #[prost(bytes = "bytes", tag = "5")]
     pub value: ::prost::bytes::Bytes,
-    /// 0: none
+    /// 0 if the key has no lease
     #[prost(int64, tag = "6")]
     pub lease: i64,
 }

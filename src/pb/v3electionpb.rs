@@ -6,7 +6,7 @@
 pub struct CampaignRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    /// 0: the server grants one
+    /// if 0, the server grants a lease
     #[prost(int64, tag = "2")]
     pub lease: i64,
     #[prost(bytes = "bytes", tag = "3")]
@@ -19,7 +19,7 @@ pub struct CampaignResponse {
     #[prost(message, optional, tag = "2")]
     pub leader: ::core::option::Option<LeaderKey>,
 }
-/// What a leader shows when it proclaims or resigns.
+/// Proof of leadership, which the leader passes to Proclaim and Resign.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaderKey {
     #[prost(bytes = "bytes", tag = "1")]

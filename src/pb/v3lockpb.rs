@@ -6,7 +6,7 @@
 pub struct LockRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    /// 0: the server grants one
+    /// if 0, the server grants a lease
     #[prost(int64, tag = "2")]
     pub lease: i64,
 }
