@@ -83,12 +83,14 @@ mod reply_comparison;
 // Checks for the v2 API.
 mod v2;
 
-// Checks that compare a history with the model, coverage points and generated histories.
+// Generated histories.
+pub mod synthetic;
+
+// Checks that compare a history with the model, and coverage points.
 mod checker;
 mod judgement;
 pub mod marks;
 pub mod search;
-pub mod synthetic;
 
 // Frozen types and functions of earlier releases.
 mod deprecated;

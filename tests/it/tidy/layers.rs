@@ -42,6 +42,10 @@ const JUDGE: &LayerTable = &[
         &["record", "linearizability", "text", "verdict", "words"],
     ),
     (
+        "synthetic",
+        &["history_file", "model", "random", "record", "text", "words"],
+    ),
+    (
         "checker",
         &[
             "clocks",
@@ -66,6 +70,7 @@ const JUDGE: &LayerTable = &[
             "inconclusive_errors",
             "random",
             "reply_comparison",
+            "synthetic",
             "text",
             "verdict",
             "words",

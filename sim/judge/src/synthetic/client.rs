@@ -1,216 +1,167 @@
-//! A client of the fake cluster. It sends one call at a time and advances it by one step on each turn.
+//! Clients of the fake cluster. They choose their next call and keep the tokens that logins return.
 
-use super::cluster::FakeCluster;
-use super::recorder::{MEMBERS, Recorder};
-use super::workload;
-use crate::model::{Caller, Refusal};
+use super::operations::{ROOT, ROOT_PASSWORD, choose, index_below};
+use super::options::{Credentials, GeneratorOptions};
+use crate::model::{ReferenceModel, Refusal};
 use crate::random::Rng;
-use crate::record::{Op, Outcome, Reply, What};
+use crate::record::{Op, Reply};
 use crate::text::Text;
 
-/// Number of responses per thousand that are lost.
-const LOST_PER_MILLE: u64 = 5;
+/// Number of most recent tokens that clients share. Older tokens are unlikely to be valid.
+const RECENT_TOKENS: usize = 6;
 
-pub(super) struct FakeClient {
-    name: Text,
-    /// User as which the client logs in.
-    pub(super) user: Text,
-    /// Number of the login whose token the client holds.
-    pub(super) token: Option<u64>,
-    phase: CallPhase,
-}
-
-/// A call that has been sent and has not returned.
-struct ActiveCall {
-    call: u64,
-    member: u64,
+struct FakeClient {
+    /// Index in the workload's users, or `None` for root.
+    user: Option<usize>,
+    password: Text,
+    /// Call number of the login whose token the client holds.
     token: Option<u64>,
-    op: Op,
 }
 
-/// Progress of a client's current call.
-enum CallPhase {
-    Idle,
-    Sent(ActiveCall),
-    /// The call has been proposed. `stamp` is the auth revision at which a write's token was looked up, or the epoch in
-    /// which a login's password was verified.
-    Proposed {
-        sent: ActiveCall,
-        request_id: u64,
-        stamp: u64,
-    },
-    /// The call is in the log at `index`, but the member that received it may not have applied it yet.
-    Committed {
-        sent: ActiveCall,
-        index: u64,
-        answer: Result<Reply, Refusal>,
-    },
+/// All clients of a generated history.
+pub(super) struct FakeClients<'a> {
+    options: &'a GeneratorOptions,
+    clients: Vec<FakeClient>,
+    /// Call numbers of the successful logins.
+    logins: Vec<u64>,
+    /// Number of operations on keys so far.
+    data_ops: u64,
 }
 
-impl FakeClient {
-    pub(super) fn new(number: u64) -> FakeClient {
-        FakeClient {
-            name: format!("c{number}").into(),
-            user: workload::user(number),
-            token: None,
-            phase: CallPhase::Idle,
+impl<'a> FakeClients<'a> {
+    /// Creates an empty set, which is enough for the setup.
+    pub(super) fn new(options: &'a GeneratorOptions) -> FakeClients<'a> {
+        FakeClients {
+            options,
+            clients: Vec::new(),
+            logins: Vec::new(),
+            data_ops: 0,
         }
     }
 
-    pub(super) fn is_busy(&self) -> bool {
-        !matches!(self.phase, CallPhase::Idle)
+    /// Returns the operations that must be executed before the clients start.
+    pub(super) fn setup_ops(&self) -> Vec<Op> {
+        let mut ops = self.options.workload.setup_ops();
+        if self.options.credentials == Credentials::SharedTokens {
+            ops.push(login(ROOT.into(), ROOT_PASSWORD.into()));
+        }
+        ops
     }
 
-    /// Sends a call to a random member.
-    pub(super) fn send(
-        &mut self,
-        op: Op,
-        token: Option<u64>,
-        recorder: &mut Recorder,
-        rng: &mut Rng,
-    ) {
-        recorder.calls += 1;
-        let (call, member) = (recorder.calls, rng.between(1, MEMBERS));
-        recorder.push(What::Invoke {
-            call,
-            client: self.name.clone(),
-            member,
-            token,
-            op: Box::new(op.clone()),
-        });
-        self.phase = CallPhase::Sent(ActiveCall {
-            call,
-            member,
-            token,
-            op,
-        });
-    }
-
-    /// Advances the current call by one step, or sends a new call if the client is idle.
-    pub(super) fn advance(
-        &mut self,
-        cluster: &mut FakeCluster,
-        recorder: &mut Recorder,
-        rng: &mut Rng,
-    ) {
-        match std::mem::replace(&mut self.phase, CallPhase::Idle) {
-            CallPhase::Idle => {
-                let (op, token) = workload::next(&self.user, self.token, cluster, recorder, rng);
-                self.send(op, token, recorder, rng);
-            }
-            CallPhase::Sent(sent) => self.handle(sent, cluster, recorder),
-            CallPhase::Proposed {
-                sent,
-                request_id,
-                stamp,
-            } => self.commit(sent, request_id, stamp, cluster),
-            CallPhase::Committed {
-                sent,
-                index,
-                answer,
-            } => {
-                if rng.chance_per_mille(LOST_PER_MILLE) {
-                    self.lose(&sent, recorder);
-                    return;
+    /// Creates the clients, and returns their number.
+    pub(super) fn start(&mut self, rng: &mut Rng) -> usize {
+        let workload = &self.options.workload;
+        for _ in 0..self.options.clients {
+            let number = self.clients.len();
+            let user = match self.options.credentials {
+                Credentials::UserPerClient => number.checked_sub(1),
+                Credentials::GuessedPasswords if !number.is_multiple_of(4) => {
+                    Some(index_below(rng, workload.users.len()))
                 }
-                cluster.catch_up(sent.member, index, recorder);
-                self.end(&sent, answer, recorder);
-            }
+                Credentials::GuessedPasswords | Credentials::SharedTokens => None,
+            };
+            self.clients.push(FakeClient {
+                user,
+                password: user
+                    .map_or(ROOT_PASSWORD, |_| &workload.passwords[0])
+                    .into(),
+                token: None,
+            });
         }
+        self.clients.len()
     }
 
-    /// Handles a call on its member, which answers a read or proposes a write.
-    fn handle(&mut self, sent: ActiveCall, cluster: &mut FakeCluster, recorder: &mut Recorder) {
-        let accounts = cluster.model.accounts();
-        let (stamp, refusal) = match &sent.op {
-            Op::Login { user, password } => {
-                let is_correct = accounts.is_password(user, password);
-                let epoch = accounts.epoch(user).unwrap_or(0);
-                (epoch, (!is_correct).then_some(Refusal::AuthFailed))
-            }
-            op if workload::is_read(op) => return self.read(&sent, cluster, recorder),
-            _ => {
-                let is_valid = sent
-                    .token
-                    .is_none_or(|login| cluster.model.is_token_valid(login));
-                let refusal = (!is_valid).then_some(Refusal::InvalidToken);
-                (accounts.revision(), refusal)
-            }
+    /// Returns the token and the operation of a client's next call.
+    pub(super) fn next_call(
+        &mut self,
+        client: usize,
+        model: &ReferenceModel,
+        rng: &mut Rng,
+    ) -> (Option<u64>, Op) {
+        let options = self.options;
+        let FakeClient { user, token, .. } = self.clients[client];
+        let logs_in = match options.credentials {
+            Credentials::UserPerClient => token.is_none() || rng.chance_per_mille(15),
+            Credentials::GuessedPasswords => token.is_none() || rng.chance(2),
+            Credentials::SharedTokens => rng.chance(20),
         };
-        // The member waits for a ReadIndex before it looks up a password or a token.
-        cluster.catch_up(sent.member, cluster.index, recorder);
-        if let Some(refusal) = refusal {
-            self.serve(&sent, cluster, recorder);
-            self.end(&sent, Err(refusal), recorder);
-            return;
+        if logs_in {
+            return (None, self.login_op(client, model, rng));
         }
-        let request_id = cluster.propose(sent.member, sent.call, recorder);
-        self.phase = CallPhase::Proposed {
-            sent,
-            request_id,
-            stamp,
+        let token = if options.credentials == Credentials::SharedTokens {
+            rng.chance(90).then(|| self.recent_token(rng)).flatten()
+        } else {
+            token
         };
+        if rng.chance(options.status_percent) {
+            return (token, Op::AuthStatus {});
+        }
+        if user.is_none()
+            && rng.chance(options.admin_percent)
+            && let Some(op) = options.workload.admin_op(rng)
+        {
+            return (token, op);
+        }
+        self.data_ops += 1;
+        (token, options.workload.data_op(user, self.data_ops, rng))
     }
 
-    fn read(&mut self, sent: &ActiveCall, cluster: &mut FakeCluster, recorder: &mut Recorder) {
-        cluster.catch_up(sent.member, cluster.index, recorder);
-        let caller = sent
-            .token
-            .map_or(Caller::Anonymous, |login| Caller::Bearer { login });
-        self.serve(sent, cluster, recorder);
-        let answer = cluster.model.read(caller, &sent.op);
-        self.end(sent, answer, recorder);
-    }
-
-    fn serve(&self, sent: &ActiveCall, cluster: &FakeCluster, recorder: &mut Recorder) {
-        recorder.push(What::Served {
-            member: sent.member,
-            call: sent.call,
-            index: cluster.index,
-        });
-    }
-
-    fn commit(&mut self, sent: ActiveCall, request_id: u64, stamp: u64, cluster: &mut FakeCluster) {
-        let answer = match &sent.op {
-            Op::Login { user, password } => {
-                if !cluster.commit_login(request_id, sent.call, (user, password), stamp) {
-                    self.phase = CallPhase::Sent(sent); // The login is retried.
-                    return;
+    fn login_op(&mut self, client: usize, model: &ReferenceModel, rng: &mut Rng) -> Op {
+        let workload = &self.options.workload;
+        let client = &mut self.clients[client];
+        let mut user: Text = client
+            .user
+            .map_or(ROOT, |user| &workload.users[user])
+            .into();
+        match self.options.credentials {
+            Credentials::UserPerClient => {
+                let known = model.accounts().user(&user).filter(|_| rng.chance(90));
+                client.password = known.map_or("wrong", |user| user.password.as_str()).into();
+            }
+            Credentials::GuessedPasswords => {
+                if client.token.is_none() && user != ROOT && rng.chance(30) {
+                    client.password = choose(rng, &workload.passwords);
                 }
-                Ok(Reply::default())
             }
-            op => cluster.commit(request_id, sent.token, stamp, op),
-        };
-        self.phase = CallPhase::Committed {
-            sent,
-            index: cluster.index,
-            answer,
-        };
-    }
-
-    fn end(&mut self, sent: &ActiveCall, answer: Result<Reply, Refusal>, recorder: &mut Recorder) {
-        if matches!(sent.op, Op::Login { .. }) {
-            self.token = answer.is_ok().then_some(sent.call);
-        } else if answer == Err(Refusal::InvalidToken) {
-            self.token = None;
+            Credentials::SharedTokens => {
+                user = choose(rng, &workload.users);
+                client.password = if user == ROOT {
+                    ROOT_PASSWORD.into()
+                } else {
+                    choose(rng, &workload.passwords)
+                };
+            }
         }
-        let outcome = match answer {
-            Ok(reply) => Outcome::Ok(Box::new(reply)),
-            Err(refusal) => Outcome::Refused {
-                code: "FailedPrecondition".into(),
-                message: format!("etcdserver: {}", refusal.text()).into(),
-            },
-        };
-        let call = sent.call;
-        recorder.push(What::Return { call, outcome });
+        login(user, client.password.clone())
     }
 
-    fn lose(&mut self, sent: &ActiveCall, recorder: &mut Recorder) {
-        let outcome = Outcome::Unknown {
-            code: "DeadlineExceeded".into(),
-            message: "the call's deadline passed".into(),
-        };
-        let call = sent.call;
-        recorder.push(What::Return { call, outcome });
+    /// Returns the call number of a recent successful login, if there is one.
+    pub(super) fn recent_token(&self, rng: &mut Rng) -> Option<u64> {
+        let recent = &self.logins[self.logins.len().saturating_sub(RECENT_TOKENS)..];
+        (!recent.is_empty()).then(|| choose(rng, recent))
     }
+
+    /// Updates a client's token from the response to its call.
+    pub(super) fn receive(
+        &mut self,
+        client: usize,
+        call: u64,
+        op: &Op,
+        response: &Result<Reply, Refusal>,
+    ) {
+        let token = match (op, response) {
+            (Op::Login { .. }, Ok(_)) => Some(call),
+            (_, Err(Refusal::InvalidToken)) => None,
+            _ => return,
+        };
+        self.logins.extend(token);
+        // No client exists yet during the setup.
+        if let Some(client) = self.clients.get_mut(client) {
+            client.token = token;
+        }
+    }
+}
+
+fn login(user: Text, password: Text) -> Op {
+    Op::Login { user, password }
 }

@@ -1,58 +1,82 @@
-//! The fake cluster: a single log, the state after its last entry, and each member's applied index.
+//! The fake cluster: a single log, the model's state after each recent entry, and members that apply the log with a
+//! lag, pause and restart.
 
+use super::options::GeneratorOptions;
 use super::recorder::{MEMBERS, Recorder};
-use crate::model::{Caller, ReferenceModel, Refusal};
+use crate::model::ReferenceModel;
 use crate::random::Rng;
-use crate::record::{Applied, Op, Reply, What};
-use std::collections::VecDeque;
+use crate::record::{Applied, TokenNote, What};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Maximum number of entries by which a member lags.
-const LAG_MAX: u64 = 40;
+/// Maximum number of entries that a member applies again after a restart.
+const REAPPLIED_MAX: u64 = 2;
 
-pub(super) struct FakeCluster {
+pub(super) struct FakeCluster<'a> {
+    pub(super) options: &'a GeneratorOptions,
+    pub(super) recorder: Recorder,
+    /// Random numbers for events inside the cluster. They are separate so that those events do not shift the clients'
+    /// random choices.
+    pub(super) rng: Rng,
     /// State after the last entry.
     pub(super) model: ReferenceModel,
-    /// Suffix of the log that some member may not have applied yet.
-    log: VecDeque<Applied>,
     /// Index of the last entry.
     pub(super) index: u64,
+    /// Whether the next put that should be rejected is accepted, provided that its response is not lost.
+    pub(super) accepts_next_put: bool,
+    /// Suffix of the log that some member may still need, with the state after each entry.
+    log: VecDeque<(Applied, ReferenceModel)>,
     /// Last index that each member has applied.
-    applied: Vec<u64>,
-    /// The last request id of each member.
-    request_ids: Vec<u64>,
+    applied: BTreeMap<u64, u64>,
+    /// Members that currently apply no new entries.
+    paused: BTreeSet<u64>,
+    /// Last request id of each member.
+    request_ids: BTreeMap<u64, u64>,
+    /// Time at which the last refresh of each login's token was first applied, in microseconds, where it is known.
+    refreshed_us: BTreeMap<u64, u64>,
     digest: u64,
 }
 
-impl FakeCluster {
-    /// Starts three empty members and appends the leader's empty entry.
-    pub(super) fn start(recorder: &mut Recorder, rng: &mut Rng) -> FakeCluster {
+impl<'a> FakeCluster<'a> {
+    /// Starts three empty members, which apply the leader's empty entry.
+    pub(super) fn start(options: &'a GeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
         let mut cluster = FakeCluster {
-            model: ReferenceModel::new(),
-            log: VecDeque::new(),
+            options,
+            recorder: Recorder::new(options.is_client_only),
+            model: options
+                .token_rules
+                .map_or_else(ReferenceModel::new, ReferenceModel::with_rules),
             index: 0,
-            applied: vec![0; usize::try_from(MEMBERS).expect("the member count fits in usize")],
+            accepts_next_put: false,
+            log: VecDeque::new(),
+            applied: (1..=MEMBERS).map(|member| (member, 0)).collect(),
+            paused: BTreeSet::new(),
             // As in the server, request ids start at a random number chosen at boot.
-            request_ids: (0..MEMBERS).map(|_| rng.next_u64() >> 1).collect(),
+            request_ids: (1..=MEMBERS).map(|id| (id, rng.next_u64() >> 1)).collect(),
+            refreshed_us: BTreeMap::new(),
             digest: 0,
+            rng,
         };
         for member in 1..=MEMBERS {
-            recorder.push(What::Started { member, index: 0 });
+            cluster.recorder.push(What::Started { member, index: 0 });
         }
-        recorder.push(What::Role {
+        cluster.recorder.push(What::Role {
             member: 1,
             term: 1,
             leader: true,
         });
-        cluster.append(0, "", "", 0, "ok");
+        cluster.append(cluster.entry(0, "", "ok"));
+        cluster.resume_all();
         cluster
     }
 
     /// Lets all members catch up, and records their final states.
-    pub(super) fn stop(mut self, recorder: &mut Recorder) {
-        recorder.push(What::Healed);
+    pub(super) fn stop(mut self) -> Recorder {
+        if !self.options.leaves_calls_open {
+            self.recorder.push(What::Healed);
+        }
+        self.resume_all();
         for member in 1..=MEMBERS {
-            self.catch_up(member, self.index, recorder);
-            recorder.push(What::Probe {
+            self.recorder.push(What::Probe {
                 member,
                 index: self.index,
                 kv_hash: 1,
@@ -60,141 +84,140 @@ impl FakeCluster {
                 digest: self.digest,
             });
         }
+        self.recorder
     }
 
-    /// Records that `member` proposes a call, and returns the new request id.
-    pub(super) fn propose(&mut self, member: u64, call: u64, recorder: &mut Recorder) -> u64 {
-        let last = &mut self.request_ids[member_index(member)];
+    pub(super) fn next_request_id(&mut self, member: u64) -> u64 {
+        let last = self.request_ids.entry(member).or_default();
         *last += 1;
-        let request_id = *last;
-        recorder.push(What::Proposed {
-            member,
-            call,
-            request_id,
-        });
-        request_id
+        *last
     }
 
-    /// Decides a proposal and appends it to the log. `stamp` is the auth revision at which the token was looked up.
-    pub(super) fn commit(
-        &mut self,
-        request_id: u64,
-        token: Option<u64>,
-        stamp: u64,
-        op: &Op,
-    ) -> Result<Reply, Refusal> {
-        let caller = token.map_or(Caller::Anonymous, |login| Caller::Bearer { login });
-        let answer = self.model.apply(self.index + 1, caller, op);
-        let decision = answer
-            .as_ref()
-            .map_or_else(|refusal| refusal.text(), |_| "ok");
-        let issued = token.and_then(|login| self.model.token(login));
-        let user = issued.map(|token| token.user.clone()).unwrap_or_default();
-        let stamp = if token.is_some() { stamp } else { 0 };
-        self.append(request_id, kind(op), &user, stamp, decision);
-        answer
-    }
-
-    /// Commits a login whose password was verified in `epoch`. Issues the token and returns true if auth is still
-    /// enabled and the epoch is unchanged.
-    pub(super) fn commit_login(
-        &mut self,
-        request_id: u64,
-        call: u64,
-        (user, password): (&str, &str),
-        epoch: u64,
-    ) -> bool {
-        let accounts = self.model.accounts();
-        let is_still_valid = accounts.is_enabled() && accounts.epoch(user) == Some(epoch);
-        if is_still_valid {
-            let index = self.index + 1;
-            self.model.issue(index, call, user, password, index);
-        }
-        let decision = if is_still_valid { "ok" } else { "again" };
-        self.append(request_id, "login", "", 0, decision);
-        is_still_valid
-    }
-
-    fn append(&mut self, request_id: u64, kind: &str, user: &str, stamp: u64, decision: &str) {
-        self.index += 1;
-        self.digest = (self.digest ^ request_id ^ self.index).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let accounts = self.model.accounts();
-        self.log.push_back(Applied {
+    /// Returns the next log entry, without a caller. The model must already reflect its effect.
+    pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> Applied {
+        let index = self.index + 1;
+        Applied {
             member: 0,
-            index: self.index,
+            index,
             term: 1,
             request_id,
             kind: kind.into(),
-            user: user.into(),
-            header_auth_revision: stamp,
+            user: "".into(),
+            header_auth_revision: 0,
             decision: decision.into(),
-            auth_revision: accounts.revision(),
-            auth_enabled: accounts.is_enabled(),
+            auth_revision: self.model.accounts().revision(),
+            auth_enabled: self.model.accounts().is_enabled(),
             compacted: 0,
             kv_revision: self.model.kv_revision(),
-            digest: self.digest,
+            digest: (self.digest ^ request_id ^ index).wrapping_mul(0x9e37_79b9_7f4a_7c15),
             tokens: Box::default(),
             lease: None,
-        });
-    }
-
-    /// Makes a member apply all entries up to `index`.
-    pub(super) fn catch_up(&mut self, member: u64, index: u64, recorder: &mut Recorder) {
-        let first = self.index + 1 - self.log.len() as u64;
-        let applied = &mut self.applied[member_index(member)];
-        while *applied < index {
-            *applied += 1;
-            let at = usize::try_from(*applied - first)
-                .expect("an offset into the in-memory log fits in usize");
-            recorder.push(What::Applied(Box::new(Applied {
-                member,
-                ..self.log[at].clone()
-            })));
         }
     }
 
-    /// Occasionally lets a random member catch up, limits every member's lag to `LAG_MAX`, and drops the entries that
-    /// all have applied.
-    pub(super) fn advance_members(&mut self, recorder: &mut Recorder, rng: &mut Rng) {
-        if rng.chance(20) {
-            self.catch_up(rng.between(1, MEMBERS), self.index, recorder);
-        }
+    /// Commits an entry, limits the members' lag, and drops the entries that no member needs any more.
+    pub(super) fn append(&mut self, entry: Applied) {
+        (self.index, self.digest) = (entry.index, entry.digest);
+        self.log.push_back((entry, self.model.clone()));
         for member in 1..=MEMBERS {
-            let least = self.index.saturating_sub(LAG_MAX);
-            self.catch_up(member, least, recorder);
+            self.catch_up(member, self.index.saturating_sub(self.options.lag_max));
         }
-        let everywhere = self.applied.iter().min().copied().unwrap_or(0);
-        while self
-            .log
-            .front()
-            .is_some_and(|entry| entry.index <= everywhere)
-        {
+        let slowest = self.applied.values().min().copied().unwrap_or(0);
+        while self.log[0].0.index + REAPPLIED_MAX < slowest {
             self.log.pop_front();
         }
     }
-}
 
-/// Converts a member's number to an index into per-member vectors.
-fn member_index(member: u64) -> usize {
-    usize::try_from(member - 1).expect("a member number fits in usize")
-}
+    fn log_at(&self, index: u64) -> &(Applied, ReferenceModel) {
+        let offset = usize::try_from(index - self.log[0].0.index);
+        &self.log[offset.expect("an offset into the in-memory log fits in usize")]
+    }
 
-/// Returns the operation's tag in the history file format.
-fn kind(op: &Op) -> &'static str {
-    match op {
-        Op::Put { .. } => "put",
-        Op::Delete { .. } => "delete",
-        Op::Txn { .. } => "txn",
-        Op::AuthEnable {} => "auth-enable",
-        Op::UserAdd { .. } => "user-add",
-        Op::UserDelete { .. } => "user-delete",
-        Op::ChangePassword { .. } => "change-password",
-        Op::GrantRole { .. } => "grant-role",
-        Op::RevokeRole { .. } => "revoke-role",
-        Op::RoleAdd { .. } => "role-add",
-        Op::RoleDelete { .. } => "role-delete",
-        Op::GrantPermission { .. } => "grant-permission",
-        Op::RevokePermission { .. } => "revoke-permission",
-        _ => unreachable!("the workload proposes nothing else"),
+    /// Returns a member's applied index, and its state at that index.
+    pub(super) fn view(&self, member: u64) -> (u64, &ReferenceModel) {
+        let index = self.applied[&member];
+        (index, &self.log_at(index).1)
+    }
+
+    /// Makes a member apply all entries up to `index`, unless it is paused. Returns whether it has applied them.
+    pub(super) fn catch_up(&mut self, member: u64, index: u64) -> bool {
+        if !self.paused.contains(&member) {
+            self.apply_until(member, index);
+        }
+        self.applied[&member] >= index
+    }
+
+    fn apply_until(&mut self, member: u64, index: u64) {
+        for next in self.applied[&member] + 1..=index {
+            let entry = self.log_at(next).0.clone();
+            let applied = Box::new(Applied { member, ..entry });
+            self.recorder.push(What::Applied(applied));
+            self.applied.insert(member, next);
+        }
+    }
+
+    /// Pauses a running member, or resumes a paused one.
+    pub(super) fn toggle_pause(&mut self, member: u64) {
+        if self.paused.remove(&member) {
+            self.apply_until(member, self.index);
+        } else {
+            self.paused.insert(member);
+        }
+    }
+
+    /// Resumes all members and lets them catch up.
+    pub(super) fn resume_all(&mut self) {
+        self.paused.clear();
+        for member in 1..=MEMBERS {
+            self.apply_until(member, self.index);
+        }
+    }
+
+    /// Restarts a member at or shortly before its applied index. It then applies the rest of the log.
+    pub(super) fn restart(&mut self, member: u64) {
+        let reapplied = self.rng.between(0, REAPPLIED_MAX);
+        let index = self.applied[&member].saturating_sub(reapplied);
+        self.recorder.push(What::Started { member, index });
+        self.applied.insert(member, index);
+        self.apply_until(member, self.index);
+    }
+
+    /// Commits a refresh or an expiry of a login's token. An expiry is either due, or outdated by a later refresh.
+    pub(super) fn commit_token_entry(&mut self, login: u64) {
+        let token = self.model.token(login).expect("the login issued a token");
+        let (login_index, refreshes) = (token.index, token.refreshes);
+        let now_us = self.recorder.now_us;
+        let due_after_us = self.options.token_rules.unwrap_or_default().ttl_ms * 1000 * 5 / 4;
+        let refreshed_us = self.refreshed_us.get(&login);
+        let is_due = refreshed_us.is_some_and(|at| now_us > at + due_after_us);
+        let expiry_count = match self.rng.below(10) {
+            0..3 if refreshes > 0 => Some(refreshes - 1),
+            3..9 if is_due => Some(refreshes),
+            _ => None,
+        };
+        let notes = [TokenNote {
+            login_index,
+            refresh_count: expiry_count.unwrap_or(0),
+        }];
+        let kind = if expiry_count.is_some() {
+            self.model.expire(self.index + 1, &notes);
+            "token-expire"
+        } else {
+            self.model.refresh(self.index + 1, &notes);
+            "token-refresh"
+        };
+        let request_id = self.next_request_id(1);
+        self.append(Applied {
+            tokens: notes.into(),
+            ..self.entry(request_id, kind, "ok")
+        });
+        if expiry_count.is_none() {
+            // The time of a refresh is known only if some member applies the entry at once.
+            if self.applied.values().any(|index| *index == self.index) {
+                self.refreshed_us.insert(login, now_us);
+            } else {
+                self.refreshed_us.remove(&login);
+            }
+        }
     }
 }

@@ -1,31 +1,67 @@
-//! Records the events of the fake cluster.
+//! Records the events of a generated history, and the order in which its calls were decided.
 
-use crate::random::Rng;
-use crate::record::{Event, What};
+use crate::history_file::FORMAT;
+use crate::model::Refusal;
+use crate::record::{Event, FORMAT_VERSION, Header, History, Outcome, Reply, TokenRules, What};
 
 /// Number of members in the fake cluster.
 pub(super) const MEMBERS: u64 = 3;
 
-/// Maximum time between two events, in microseconds. It keeps a million calls within the lifetime of a token.
-const PAUSE_US: u64 = 40;
-
-/// Collects the events of a synthetic history and keeps its virtual time.
+/// Collects the events of a generated history and keeps its virtual time.
 #[derive(Default)]
 pub(super) struct Recorder {
-    pub(super) events: Vec<Event>,
     /// Current virtual time, in microseconds.
-    now_us: u64,
-    /// Number of calls sent so far.
-    pub(super) calls: u64,
+    pub(super) now_us: u64,
+    /// Answered calls, and lost calls that took effect, in the order in which they were decided.
+    pub(super) order: Vec<u64>,
+    events: Vec<Event>,
+    is_client_only: bool,
 }
 
 impl Recorder {
-    pub(super) fn push(&mut self, what: What) {
-        let at_us = self.now_us;
-        self.events.push(Event { at_us, what });
+    /// Creates a recorder, which drops the members' events if `is_client_only` is set.
+    pub(super) fn new(is_client_only: bool) -> Recorder {
+        Recorder {
+            is_client_only,
+            ..Recorder::default()
+        }
     }
 
-    pub(super) fn advance_time(&mut self, rng: &mut Rng) {
-        self.now_us += rng.between(0, PAUSE_US);
+    pub(super) fn push(&mut self, what: What) {
+        if !self.is_client_only || matches!(what, What::Invoke { .. } | What::Return { .. }) {
+            let at_us = self.now_us;
+            self.events.push(Event { at_us, what });
+        }
+    }
+
+    /// Records the end of a call. Without a response, its outcome is unknown.
+    pub(super) fn push_return(&mut self, call: u64, response: Option<Result<Reply, Refusal>>) {
+        let outcome = match response {
+            Some(Ok(reply)) => Outcome::Ok(Box::new(reply)),
+            Some(Err(refusal)) => Outcome::Refused {
+                code: "FailedPrecondition".into(),
+                message: format!("etcdserver: {}", refusal.text()).into(),
+            },
+            None => Outcome::Unknown {
+                code: "DeadlineExceeded".into(),
+                message: "the call's deadline passed".into(),
+            },
+        };
+        self.push(What::Return { call, outcome });
+    }
+
+    /// Returns the history and the order of decisions.
+    pub(super) fn finish(self, seed: u64, tokens: TokenRules) -> (History, Vec<u64>) {
+        let header = Header {
+            format: FORMAT.into(),
+            version: FORMAT_VERSION,
+            scenario: "synthetic".into(),
+            seed,
+            members: MEMBERS,
+            tokens,
+            ..Header::default()
+        };
+        let events = self.events;
+        (History { header, events }, self.order)
     }
 }

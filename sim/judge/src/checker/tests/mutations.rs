@@ -1,9 +1,10 @@
 //! Mutation tests: the checker must reject a correct history after one change that makes it incorrect. Changes that no
 //! client could observe are skipped, because the history may still be correct.
 
-use super::generated::{HistoryGenerator, RULES, TestRng, assert_rejected};
+use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
 use crate::model::{InvalidationCause, ReferenceModel, Refusal};
+use crate::random::Rng;
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ const RUNS: u64 = 40;
 const CALLS_MAX: u64 = 2000;
 
 /// Function that applies one mutation to a history. It returns `false` if the history has nothing to mutate.
-type Mutation = fn(&mut TestRng, &mut History) -> bool;
+type Mutation = fn(&mut Rng, &mut History) -> bool;
 
 const MUTATIONS: [(&str, Mutation); 8] = [
     ("changed value", change_value),
@@ -31,10 +32,10 @@ const MUTATIONS: [(&str, Mutation); 8] = [
 fn every_mutation_of_a_correct_history_is_rejected() {
     let mut made: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..RUNS {
-        let correct = HistoryGenerator::generate(seed);
+        let correct = generate(seed);
         for (name, mutate) in MUTATIONS {
             let mut history = correct.clone();
-            if mutate(&mut TestRng(seed), &mut history) {
+            if mutate(&mut Rng(seed), &mut history) {
                 assert_rejected(&history, name, seed);
                 *made.entry(name).or_default() += 1;
             }
@@ -46,7 +47,7 @@ fn every_mutation_of_a_correct_history_is_rejected() {
 }
 
 /// Returns a random element of `choices`, or `None` if it is empty.
-fn pick<T>(random: &mut TestRng, mut choices: Vec<T>) -> Option<T> {
+fn pick<T>(random: &mut Rng, mut choices: Vec<T>) -> Option<T> {
     if choices.is_empty() {
         return None;
     }
@@ -119,14 +120,14 @@ fn change_reply(outcome: Option<&mut Outcome>, change: impl FnOnce(&mut Reply)) 
     true
 }
 
-fn change_value(random: &mut TestRng, history: &mut History) -> bool {
+fn change_value(random: &mut Rng, history: &mut History) -> bool {
     let candidates = replies(history, |op, reply| !is_local(op) && !reply.kvs.is_empty());
     change_reply(pick(random, candidates), |reply| {
         reply.kvs[0].value = "another".into();
     })
 }
 
-fn change_revision(random: &mut TestRng, history: &mut History) -> bool {
+fn change_revision(random: &mut Rng, history: &mut History) -> bool {
     let candidates = replies(history, |op, reply| {
         matches!(op, Op::Put { .. } | Op::Get { .. }) && !is_local(op) && reply.revision > 0
     });
@@ -136,14 +137,14 @@ fn change_revision(random: &mut TestRng, history: &mut History) -> bool {
     })
 }
 
-fn change_serializable_read(random: &mut TestRng, history: &mut History) -> bool {
+fn change_serializable_read(random: &mut Rng, history: &mut History) -> bool {
     let candidates = replies(history, |op, reply| is_local(op) && !reply.kvs.is_empty());
     change_reply(pick(random, candidates), |reply| {
         reply.kvs[0].mod_revision -= 1
     })
 }
 
-fn deny_serializable_read(random: &mut TestRng, history: &mut History) -> bool {
+fn deny_serializable_read(random: &mut Rng, history: &mut History) -> bool {
     let allowed = replies(history, |op, _| is_local(op));
     match pick(random, allowed) {
         Some(outcome) => {
@@ -155,7 +156,7 @@ fn deny_serializable_read(random: &mut TestRng, history: &mut History) -> bool {
 }
 
 /// Removes the token from an expiry entry, where that expiry is the only justification for a later invalid-token error.
-fn drop_expiry(random: &mut TestRng, history: &mut History) -> bool {
+fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let correct = replay(&entries, &calls);
     let mut visible = Vec::new();
@@ -241,7 +242,7 @@ fn is_refused_while_alive(
 }
 
 /// Accepts an entry that was rejected for an invalid token.
-fn accept_invalid_token(random: &mut TestRng, history: &mut History) -> bool {
+fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
     let rejected = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
     let Some((entry, call)) = pick(random, rejected.collect()) else {
@@ -264,7 +265,7 @@ fn accept_invalid_token(random: &mut TestRng, history: &mut History) -> bool {
 }
 
 /// Swaps the tokens of two accepted calls whose entries name different users.
-fn exchange_tokens(random: &mut TestRng, history: &mut History) -> bool {
+fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
     let named: Vec<(Applied, u64)> = entries
@@ -289,7 +290,7 @@ fn exchange_tokens(random: &mut TestRng, history: &mut History) -> bool {
 }
 
 /// Makes an outdated expiry entry take effect, less than one TTL after the token's last refresh.
-fn expire_early(random: &mut TestRng, history: &mut History) -> bool {
+fn expire_early(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();
     for (number, (expiry, _)) in entries.iter().enumerate() {

@@ -95,11 +95,6 @@ impl HistoryScript {
         self.events.push(Event { at_us, what });
     }
 
-    /// Returns the current time in milliseconds.
-    pub(super) fn now_ms(&self) -> u64 {
-        self.now_us / 1000
-    }
-
     /// Returns the last log index.
     pub(super) fn index(&self) -> u64 {
         self.states.len() as u64 - 1
@@ -511,11 +506,6 @@ impl HistoryScript {
         };
         let events = self.events;
         History { header, events }
-    }
-
-    /// Returns the user of a proposed login.
-    pub(super) fn login_user(&self, request_id: u64) -> String {
-        self.user_of(self.requests[&request_id])
     }
 
     fn user_of(&self, login: u64) -> String {

@@ -1,12 +1,12 @@
 //! Tests with corrupted generated histories. The checker must reject a targeted change, and must not panic on random
 //! ones.
 
-use super::{HistoryGenerator, RUNS, TestRng};
+use super::{RUNS, generate};
 use crate::checker::tests::decisions::swap_entries;
 use crate::checker::tests::script::refused;
 use crate::judgement::verdict_of;
 use crate::model::Refusal;
-use crate::random::thorough;
+use crate::random::{Rng, thorough};
 use crate::record::{Applied, History, Outcome, What};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
@@ -35,8 +35,8 @@ fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
 #[test]
 fn flipped_decision_is_rejected() {
     for seed in 0..RUNS {
-        let mut random = TestRng(seed);
-        let mut history = HistoryGenerator::generate(seed);
+        let mut random = Rng(seed);
+        let mut history = generate(seed);
         // Skip retried logins: issuing a token there may also be correct if the token is never used.
         let indices = entries(&history, |applied| applied.decision != "again");
         let chosen = indices[usize::try_from(random.below(indices.len() as u64)).unwrap()];
@@ -61,8 +61,8 @@ fn flipped_decision_is_rejected() {
 #[test]
 fn changed_digest_is_rejected() {
     for seed in 0..RUNS {
-        let mut random = TestRng(seed);
-        let mut history = HistoryGenerator::generate(seed);
+        let mut random = Rng(seed);
+        let mut history = generate(seed);
         let places: Vec<usize> = (0..history.events.len())
             .filter(|at| matches!(history.events[*at].what, What::Applied(_)))
             .collect();
@@ -78,7 +78,7 @@ fn changed_digest_is_rejected() {
 fn swapped_log_entries_are_rejected() {
     let mut swapped = 0;
     for seed in 0..RUNS {
-        let mut history = HistoryGenerator::generate(seed);
+        let mut history = generate(seed);
         let indices = entries(&history, |applied| {
             applied.kind == "put" && applied.decision == "ok"
         });
@@ -120,8 +120,8 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
 #[test]
 fn return_moved_before_the_call_is_processed_is_rejected() {
     for seed in 0..RUNS {
-        let mut random = TestRng(seed);
-        let mut history = HistoryGenerator::generate(seed);
+        let mut random = Rng(seed);
+        let mut history = generate(seed);
         let ends: Vec<usize> = (0..history.events.len())
             .filter(|at| {
                 matches!(
@@ -153,8 +153,8 @@ fn return_moved_before_the_call_is_processed_is_rejected() {
 fn success_changed_to_an_error_is_rejected() {
     // Use fewer seeds by default, because explaining each violation is slow.
     for seed in 0..thorough(RUNS / 3, RUNS) {
-        let mut random = TestRng(seed);
-        let mut history = HistoryGenerator::generate(seed);
+        let mut random = Rng(seed);
+        let mut history = generate(seed);
         let mut ends: Vec<&mut Outcome> = history
             .events
             .iter_mut()
@@ -173,8 +173,8 @@ fn success_changed_to_an_error_is_rejected() {
 #[test]
 fn scrambled_history_is_checked_deterministically_without_a_panic() {
     for seed in 0..RUNS {
-        let mut random = TestRng(seed);
-        let mut history = HistoryGenerator::generate(seed);
+        let mut random = Rng(seed);
+        let mut history = generate(seed);
         for _ in 0..8 {
             let at = usize::try_from(random.below(history.events.len() as u64)).unwrap();
             scramble(&mut random, &mut history, at);
@@ -184,7 +184,7 @@ fn scrambled_history_is_checked_deterministically_without_a_panic() {
     }
 }
 
-fn scramble(random: &mut TestRng, history: &mut History, at: usize) {
+fn scramble(random: &mut Rng, history: &mut History, at: usize) {
     let number = [0, 1, u64::MAX][usize::try_from(random.below(3)).unwrap()];
     match &mut history.events[at].what {
         What::Applied(applied) if random.chance(50) => applied.index = number,

@@ -1,0 +1,202 @@
+//! Takes a call through the fake cluster, one stage at a time. As in the server, a member looks up tokens and compares
+//! passwords in its own state, and a write is decided at its position in the log.
+
+use super::cluster::FakeCluster;
+use crate::model::{Caller, Refusal};
+use crate::record::{Applied, Op, Reply, What};
+use crate::words::op_name;
+
+/// Progress of a call inside the cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallStage {
+    /// The member has not processed the call yet.
+    Sent,
+    /// A read waits for its member to apply `index`.
+    Reading { index: u64 },
+    /// The member has accepted the credential. `stamp` is the auth revision at which a write's token was looked up, or
+    /// the epoch in which a login's password was correct.
+    Authenticated { stamp: u64 },
+    /// The call is proposed and not yet committed.
+    Proposed { stamp: u64, request_id: u64 },
+    /// The call is in the log at `index`, and waits for its member to apply it.
+    Committed { index: u64 },
+    /// The response is ready.
+    Answered,
+}
+
+/// A call that has been sent.
+pub(super) struct FakeCall {
+    pub(super) number: u64,
+    pub(super) member: u64,
+    /// Login whose token identifies the caller.
+    pub(super) token: Option<u64>,
+    /// Whether the member dropped the token because auth was disabled.
+    pub(super) is_token_ignored: bool,
+    pub(super) op: Op,
+    pub(super) stage: CallStage,
+    /// Whether the client gets no response.
+    pub(super) is_lost: bool,
+    /// The cluster's decision, once it is made.
+    pub(super) response: Option<Result<Reply, Refusal>>,
+}
+
+impl FakeCall {
+    /// Advances the call by one stage, unless it must wait for a paused member.
+    pub(super) fn advance(&mut self, cluster: &mut FakeCluster<'_>) {
+        self.stage = match self.stage {
+            CallStage::Sent => self.begin(cluster),
+            CallStage::Reading { index } if cluster.catch_up(self.member, index) => {
+                self.record_served(cluster);
+                let response = cluster.view(self.member).1.read(self.caller(), &self.op);
+                self.decide(response, cluster);
+                CallStage::Answered
+            }
+            CallStage::Authenticated { stamp } => {
+                let request_id = cluster.next_request_id(self.member);
+                cluster.recorder.push(What::Proposed {
+                    member: self.member,
+                    call: self.number,
+                    request_id,
+                });
+                CallStage::Proposed { stamp, request_id }
+            }
+            CallStage::Proposed { stamp, request_id } => self.commit(stamp, request_id, cluster),
+            CallStage::Committed { index } if cluster.catch_up(self.member, index) => {
+                CallStage::Answered
+            }
+            waiting => waiting,
+        };
+    }
+
+    fn begin(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+        let issued = self.token.and_then(|login| cluster.model.token(login));
+        let login_index = issued.map_or(0, |token| token.index);
+        match self.op {
+            Op::Login { .. } => self.check_password(cluster),
+            Op::Get {
+                serializable: true, ..
+            } => CallStage::Reading { index: login_index },
+            Op::Get { .. }
+            | Op::AuthStatus {}
+            | Op::UserGet { .. }
+            | Op::UserList {}
+            | Op::RoleGet { .. }
+            | Op::RoleList {} => CallStage::Reading {
+                index: cluster.index,
+            },
+            _ if cluster.catch_up(self.member, login_index) => self.look_up_token(cluster),
+            _ => CallStage::Sent,
+        }
+    }
+
+    /// Compares a login's password once the member has caught up, as after a ReadIndex.
+    fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+        let Op::Login { user, password } = &self.op else {
+            unreachable!("only a login has a password to check");
+        };
+        let is_current = cluster.catch_up(self.member, cluster.index);
+        if !is_current && !cluster.options.skips_login_read_index {
+            return CallStage::Sent;
+        }
+        let accounts = cluster.view(self.member).1.accounts();
+        let refusal = match accounts.epoch(user) {
+            _ if !accounts.is_enabled() => Refusal::NotEnabled,
+            Some(stamp) if accounts.is_password(user, password) => {
+                return CallStage::Authenticated { stamp };
+            }
+            _ => Refusal::AuthFailed,
+        };
+        self.record_served(cluster);
+        self.decide(Err(refusal), cluster);
+        CallStage::Answered
+    }
+
+    /// Looks up a write's token in the member's own state, which is stale if the member is paused.
+    fn look_up_token(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+        let is_current = cluster.catch_up(self.member, cluster.index);
+        let (_, state) = cluster.view(self.member);
+        if !state.accounts().is_enabled() {
+            // The member ignores the token, so the caller is anonymous even if auth is enabled before the commit.
+            self.is_token_ignored = self.token.take().is_some();
+        }
+        let is_valid = self.token.is_none_or(|login| state.is_token_valid(login));
+        if is_valid || self.is_always_accepted(cluster) {
+            let stamp = state.accounts().revision();
+            return CallStage::Authenticated { stamp };
+        }
+        // The checker must accept this rejection both with and without a record of the view.
+        if is_current && cluster.rng.chance(50) {
+            self.record_served(cluster);
+        }
+        self.decide(Err(Refusal::InvalidToken), cluster);
+        CallStage::Answered
+    }
+
+    /// Decides a proposal and appends it to the log. A login starts again if auth was disabled or its user's epoch
+    /// changed in the meantime.
+    fn commit(&mut self, stamp: u64, request_id: u64, cluster: &mut FakeCluster<'_>) -> CallStage {
+        let index = cluster.index + 1;
+        let response = if let Op::Login { user, password } = &self.op {
+            let accounts = cluster.model.accounts();
+            if !accounts.is_enabled() || accounts.epoch(user) != Some(stamp) {
+                cluster.append(cluster.entry(request_id, "login", "again"));
+                return CallStage::Sent;
+            }
+            if cluster.model.can_issue_token(user) {
+                cluster
+                    .model
+                    .issue(index, self.number, user, password, index);
+                Ok(Reply::default())
+            } else {
+                Err(Refusal::TooManyTokens)
+            }
+        } else {
+            match cluster.model.apply(index, self.caller(), &self.op) {
+                Err(_) if self.is_always_accepted(cluster) => {
+                    cluster.accepts_next_put = false;
+                    Ok(cluster.model.perform(index, &self.op))
+                }
+                response => response,
+            }
+        };
+        let decision = response.as_ref().err().map_or("ok", |error| error.text());
+        let issued = self.token.and_then(|login| cluster.model.token(login));
+        cluster.append(Applied {
+            user: issued.map(|token| token.user.clone()).unwrap_or_default(),
+            header_auth_revision: self.token.map_or(0, |_| stamp),
+            ..cluster.entry(request_id, op_name(&self.op), decision)
+        });
+        self.decide(response, cluster);
+        CallStage::Committed { index }
+    }
+
+    /// Whether the injected bug applies to this call.
+    fn is_always_accepted(&self, cluster: &FakeCluster<'_>) -> bool {
+        cluster.accepts_next_put && !self.is_lost && matches!(self.op, Op::Put { .. })
+    }
+
+    fn caller(&self) -> Caller {
+        self.token
+            .map_or(Caller::Anonymous, |login| Caller::Bearer { login })
+    }
+
+    fn record_served(&self, cluster: &mut FakeCluster<'_>) {
+        let (index, _) = cluster.view(self.member);
+        cluster.recorder.push(What::Served {
+            member: self.member,
+            call: self.number,
+            index,
+        });
+    }
+
+    fn decide(&mut self, response: Result<Reply, Refusal>, cluster: &mut FakeCluster<'_>) {
+        if response.is_ok() || !self.is_lost {
+            cluster.recorder.order.push(self.number);
+        }
+        self.response = Some(match response {
+            // A caller whose token was ignored gets an invalid-token error, so that it logs in again.
+            Err(Refusal::UserEmpty) if self.is_token_ignored => Err(Refusal::InvalidToken),
+            response => response,
+        });
+    }
+}

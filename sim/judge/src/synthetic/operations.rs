@@ -1,0 +1,273 @@
+//! Chooses the operations of generated histories. A [`Workload`] lists the operands and the weight of each kind of
+//! operation.
+
+use crate::random::Rng;
+use crate::record::{Compare, Grant, GrantKind, Op, Operand};
+use crate::text::Text;
+
+/// Name of the administrator, and of its role.
+pub(super) const ROOT: &str = "root";
+pub(super) const ROOT_PASSWORD: &str = "r";
+
+/// Kind of operation on users, roles or the auth setting.
+#[derive(Clone, Copy)]
+pub(super) enum AdminKind {
+    AuthEnable,
+    AuthDisable,
+    UserAdd,
+    UserDelete,
+    UserGet,
+    UserList,
+    ChangePassword,
+    GrantRole,
+    RevokeRole,
+    RoleAdd,
+    RoleDelete,
+    RoleGet,
+    RoleList,
+    GrantPermission,
+    RevokePermission,
+}
+
+/// Kind of operation on keys.
+#[derive(Clone, Copy)]
+pub(super) enum DataKind {
+    Put {
+        prev_kv: bool,
+    },
+    /// A deletion of one key, with the percentage of calls that request the previous value.
+    Delete(u64),
+    Get,
+    SerializableGet,
+    /// A read of the keys under one role's prefix.
+    Range {
+        limit: u8,
+    },
+    /// A range read at one of the first revisions, which sometimes only counts the keys.
+    HistoricalRange,
+    /// A transaction that creates the key and reads it back, or reads it if it exists.
+    CreateTxn,
+    /// A transaction that overwrites the key's first version, or else reads the key.
+    UpdateTxn,
+    /// A transaction that compares the key's value and writes in both branches, on success possibly to another key.
+    ValueTxn,
+}
+
+/// Operands and weights from which operations are chosen.
+pub(super) struct Workload {
+    pub(super) users: Vec<Text>,
+    /// Number of leading `users` that the setup creates. They get the initial roles in rotation.
+    pub(super) initial_users: usize,
+    pub(super) roles: Vec<Text>,
+    /// Number of leading `roles` that the setup creates. Each may read and write the keys under `/<role>/`.
+    pub(super) initial_roles: usize,
+    /// Passwords, of which the first is the initial one of every user but root.
+    pub(super) passwords: Vec<Text>,
+    /// Keys and range ends of the permissions that are granted and revoked.
+    pub(super) ranges: Vec<(Text, Text)>,
+    pub(super) keys: Vec<Text>,
+    /// Values to write. If the list is empty, every value is unique.
+    pub(super) values: &'static [&'static str],
+    /// Whether users mostly access the keys of their initial role, and grants only restore the initial permissions, so
+    /// that most calls stay allowed. `keys` must then hold equally many keys for each role, in the order of `roles`.
+    pub(super) is_partitioned: bool,
+    pub(super) admin_weights: &'static [(u64, AdminKind)],
+    pub(super) data_weights: &'static [(u64, DataKind)],
+}
+
+impl Workload {
+    /// Returns the operations that create the initial users and roles and enable auth.
+    pub(super) fn setup_ops(&self) -> Vec<Op> {
+        let add_user = |user: Text, password: Text, role: Text| {
+            let add = Op::UserAdd {
+                user: user.clone(),
+                password,
+            };
+            [add, Op::GrantRole { user, role }]
+        };
+        let mut ops = Vec::from(add_user(ROOT.into(), ROOT_PASSWORD.into(), ROOT.into()));
+        let roles = &self.roles[..self.initial_roles];
+        for role in roles {
+            ops.push(Op::RoleAdd { role: role.clone() });
+            ops.push(grant(role.clone(), GrantKind::Readwrite, prefix(role)));
+        }
+        let users = &self.users[..self.initial_users];
+        for (user, role) in users.iter().zip(roles.iter().cycle()) {
+            let password = self.passwords[0].clone();
+            ops.extend(add_user(user.clone(), password, role.clone()));
+        }
+        ops.push(Op::AuthEnable {});
+        ops
+    }
+
+    /// Returns an operation on users, roles or the auth setting. Returns `None` instead of one that changes root's
+    /// password or revokes root's roles, after which hardly any such operation would succeed.
+    pub(super) fn admin_op(&self, rng: &mut Rng) -> Option<Op> {
+        let number = index_below(rng, self.users.len());
+        let user = self.users[number].clone();
+        let mut role = choose(rng, &self.roles);
+        let password = choose(rng, &self.passwords);
+        let kinds = [GrantKind::Read, GrantKind::Write, GrantKind::Readwrite];
+        let mut kind = choose(rng, &kinds);
+        let mut range = choose(rng, &self.ranges);
+        if self.is_partitioned {
+            role = self.roles[number % self.initial_roles].clone();
+            (kind, range) = (GrantKind::Readwrite, prefix(&role));
+        }
+        Some(match choose_weighted(rng, self.admin_weights) {
+            AdminKind::ChangePassword | AdminKind::RevokeRole if user == ROOT => return None,
+            AdminKind::AuthEnable => Op::AuthEnable {},
+            AdminKind::AuthDisable => Op::AuthDisable {},
+            AdminKind::UserAdd => Op::UserAdd { user, password },
+            AdminKind::UserDelete => Op::UserDelete { user },
+            AdminKind::UserGet => Op::UserGet { user },
+            AdminKind::UserList => Op::UserList {},
+            AdminKind::ChangePassword => Op::ChangePassword { user, password },
+            AdminKind::GrantRole => Op::GrantRole { user, role },
+            AdminKind::RevokeRole => Op::RevokeRole { user, role },
+            AdminKind::RoleAdd => Op::RoleAdd { role },
+            AdminKind::RoleDelete => Op::RoleDelete { role },
+            AdminKind::RoleGet => Op::RoleGet { role },
+            AdminKind::RoleList => Op::RoleList {},
+            AdminKind::GrantPermission => grant(role, kind, range),
+            AdminKind::RevokePermission => Op::RevokePermission {
+                role,
+                key: range.0,
+                range_end: range.1,
+            },
+        })
+    }
+
+    /// Returns an operation on keys. `user` is the caller's index in `users`, if any, and `serial` makes the value
+    /// unique.
+    pub(super) fn data_op(&self, user: Option<usize>, serial: u64, rng: &mut Rng) -> Op {
+        let (role, keys) = self.partition(user, rng);
+        let key = choose(rng, keys);
+        let value: Text = if self.values.is_empty() {
+            serial.to_string().into()
+        } else {
+            rng.pick(self.values).into()
+        };
+        let read = get(key.clone(), false);
+        let txn = |equals, success, failure| Op::Txn {
+            compare: vec![Compare {
+                key: key.clone(),
+                equals,
+            }],
+            success,
+            failure,
+        };
+        match choose_weighted(rng, self.data_weights) {
+            DataKind::Put { prev_kv } => put(&key, &value, prev_kv),
+            DataKind::Delete(prev_kv_percent) => Op::Delete {
+                key,
+                range_end: Text::default(),
+                prev_kv: rng.chance(prev_kv_percent),
+            },
+            DataKind::Get => read,
+            DataKind::SerializableGet => get(key, true),
+            DataKind::Range { limit } => get_prefix(role, limit, 0, false),
+            DataKind::HistoricalRange => {
+                let revision = choose(rng, &[0, 1, 2, 3, 4, 5]);
+                get_prefix(role, 1, revision, rng.chance(20))
+            }
+            DataKind::CreateTxn => {
+                let success = vec![put(&key, &value, false), read.clone()];
+                txn(Operand::Version(0), success, vec![read])
+            }
+            DataKind::UpdateTxn => {
+                let success = vec![put(&key, &value, false)];
+                txn(Operand::Version(1), success, vec![read])
+            }
+            DataKind::ValueTxn => {
+                let other = choose(rng, keys);
+                let success = vec![put(&other, &value, true), get(other, false)];
+                let failure = vec![read, put(&key, &value, true)];
+                txn(Operand::Value(value), success, failure)
+            }
+        }
+    }
+
+    /// Chooses the role whose prefix a range read covers, and the keys that other operations may access.
+    fn partition(&self, user: Option<usize>, rng: &mut Rng) -> (&Text, &[Text]) {
+        if !self.is_partitioned {
+            return (&self.roles[0], &self.keys);
+        }
+        let part = match user {
+            Some(user) if rng.chance(90) => user % self.initial_roles,
+            _ => index_below(rng, self.initial_roles),
+        };
+        let size = self.keys.len() / self.initial_roles;
+        (&self.roles[part], &self.keys[part * size..][..size])
+    }
+}
+
+/// Returns a random index below `length`, which must be at least 1.
+pub(super) fn index_below(rng: &mut Rng, length: usize) -> usize {
+    usize::try_from(rng.below(length as u64)).expect("a number below a length fits in usize")
+}
+
+/// Returns a random element of `choices`, which must not be empty.
+pub(super) fn choose<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[index_below(rng, choices.len())].clone()
+}
+
+/// Returns a random choice, with a probability proportional to its weight.
+pub(super) fn choose_weighted<T: Copy>(rng: &mut Rng, choices: &[(u64, T)]) -> T {
+    let mut rest = rng.below(choices.iter().map(|(weight, _)| weight).sum());
+    for &(weight, choice) in choices {
+        if rest < weight {
+            return choice;
+        }
+        rest -= weight;
+    }
+    unreachable!("the number is below the sum of the weights")
+}
+
+/// Returns the key and the range end that cover all keys under `/<role>/`.
+pub(super) fn prefix(role: &Text) -> (Text, Text) {
+    (format!("/{role}/").into(), format!("/{role}0").into())
+}
+
+fn grant(role: Text, kind: GrantKind, (key, range_end): (Text, Text)) -> Op {
+    let grant = Grant {
+        kind,
+        key,
+        range_end,
+    };
+    Op::GrantPermission { role, grant }
+}
+
+fn put(key: &Text, value: &Text, prev_kv: bool) -> Op {
+    Op::Put {
+        key: key.clone(),
+        value: value.clone(),
+        prev_kv,
+        lease: 0,
+    }
+}
+
+fn get(key: Text, serializable: bool) -> Op {
+    Op::Get {
+        key,
+        range_end: Text::default(),
+        serializable,
+        limit: 0,
+        revision: 0,
+        count_only: false,
+        in_parts: false,
+    }
+}
+
+fn get_prefix(role: &Text, limit: u8, revision: i64, count_only: bool) -> Op {
+    let (key, range_end) = prefix(role);
+    Op::Get {
+        key,
+        range_end,
+        serializable: false,
+        limit: limit.into(),
+        revision,
+        count_only,
+        in_parts: false,
+    }
+}

@@ -1,0 +1,246 @@
+//! Options of the history generator, and the presets for its three uses.
+
+use super::operations::{AdminKind, DataKind, ROOT, Workload, prefix};
+use crate::record::TokenRules;
+use crate::text::Text;
+
+/// Source of the passwords and tokens that clients send.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Credentials {
+    /// The first client is root, and each other has a user of its own. A client usually knows its current password.
+    UserPerClient,
+    /// Every fourth client is root, and each other has a random user. A client must guess a changed password.
+    GuessedPasswords,
+    /// Clients log in as any user, and send any client's recent token or none.
+    SharedTokens,
+}
+
+/// Options of one generated history.
+pub(crate) struct GeneratorOptions {
+    pub(super) clients: u64,
+    /// Number of calls, excluding the setup.
+    pub(super) calls: u64,
+    pub(super) workload: Workload,
+    pub(super) credentials: Credentials,
+    /// Percentage of the calls other than logins that read the auth status.
+    pub(super) status_percent: u64,
+    /// Percentage of the remaining calls that concern users and roles. Unless tokens are shared, only root sends them.
+    pub(super) admin_percent: u64,
+    /// Fraction of calls whose response is lost, as numerator and denominator.
+    pub(super) lost: (u64, u64),
+    /// Maximum time between two stages of a call, in microseconds. With 0, a call takes effect atomically.
+    pub(super) stage_us: u64,
+    /// Maximum time between two faults, in microseconds, or `None` for no faults. A fault pauses, resumes or restarts a
+    /// member, or refreshes or expires a token.
+    pub(super) fault_us: Option<u64>,
+    /// Maximum number of entries by which a member lags unless it is paused.
+    pub(super) lag_max: u64,
+    /// Lifetime and limits of tokens, or `None` for the defaults.
+    pub(super) token_rules: Option<TokenRules>,
+    /// Whether to record only invocations and returns.
+    pub(super) is_client_only: bool,
+    /// Whether the history ends with the last invocation, which leaves some calls open.
+    pub(super) leaves_calls_open: bool,
+    /// Injected bug: the cluster accepts one put in the second half of the history that it should reject.
+    pub(crate) accepts_rejected_put: bool,
+    /// Injected bug: logins skip ReadIndex and compare passwords with their member's possibly stale state.
+    pub(crate) skips_login_read_index: bool,
+}
+
+impl GeneratorOptions {
+    /// Returns the preset for long histories with many users and keys, in which most calls are allowed. A million calls
+    /// fit within the lifetime of a token.
+    pub(super) fn large(calls: u64) -> GeneratorOptions {
+        let roles: Vec<Text> = (0..16).map(|n| format!("p{n:02}").into()).collect();
+        let keys = roles
+            .iter()
+            .flat_map(|role| (0..32).map(move |n| format!("/{role}/k{n:02}").into()));
+        let workload = Workload {
+            users: (1..64).map(|n| format!("u{n}").into()).collect(),
+            initial_users: 63,
+            initial_roles: roles.len(),
+            passwords: (0..1000).map(|n| format!("p{n}").into()).collect(),
+            ranges: roles.iter().map(prefix).collect(),
+            keys: keys.collect(),
+            roles,
+            values: &[],
+            is_partitioned: true,
+            admin_weights: LARGE_ADMIN,
+            data_weights: LARGE_DATA,
+        };
+        GeneratorOptions {
+            clients: 64,
+            calls,
+            workload,
+            credentials: Credentials::UserPerClient,
+            status_percent: 0,
+            admin_percent: 60,
+            lost: (5, 1000),
+            stage_us: 1_000,
+            fault_us: None,
+            lag_max: 40,
+            token_rules: None,
+            is_client_only: false,
+            leaves_calls_open: false,
+            accepts_rejected_put: false,
+            skips_login_read_index: false,
+        }
+    }
+
+    /// Returns the preset for the search: client observations only, of calls that contend for few users and keys.
+    ///
+    /// Tests of the search use seeds whose histories need particular inferences. If this preset or the order of its
+    /// random draws changes, those seeds must be chosen again.
+    pub(crate) fn client_only(clients: u64, calls: u64, lost_percent: u64) -> GeneratorOptions {
+        let keys = texts(&[
+            "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
+        ]);
+        let ranges = keys.iter().map(|key| (key.clone(), Text::default()));
+        let workload = Workload {
+            users: texts(&["alice", "bob", "carol", "dave", "erin", "frank"]),
+            initial_users: 6,
+            roles: texts(&["app", "ops", "log", "web"]),
+            initial_roles: 4,
+            passwords: texts(&["p", "q", "s"]),
+            ranges: ranges.collect(),
+            keys,
+            values: &[],
+            is_partitioned: false,
+            admin_weights: CLIENT_ONLY_ADMIN,
+            data_weights: CLIENT_ONLY_DATA,
+        };
+        GeneratorOptions {
+            clients,
+            calls,
+            workload,
+            credentials: Credentials::GuessedPasswords,
+            status_percent: 3,
+            admin_percent: 30,
+            lost: (lost_percent, 100),
+            stage_us: 0,
+            fault_us: None,
+            lag_max: 0,
+            token_rules: None,
+            is_client_only: true,
+            leaves_calls_open: false,
+            accepts_rejected_put: false,
+            skips_login_read_index: false,
+        }
+    }
+
+    /// Returns the preset for the checker's tests: short histories in which members pause and restart, tokens expire,
+    /// auth is switched on and off, and many calls are rejected.
+    #[cfg_attr(not(test), expect(dead_code, reason = "only tests use this preset"))]
+    pub(crate) fn with_faults(token_rules: TokenRules) -> GeneratorOptions {
+        let ranges = [("/app/", "/app0"), ("/app/x", ""), ("/b", "\0"), ("z", "a")];
+        let workload = Workload {
+            users: texts(&["alice", "alice", "bob", ROOT]),
+            initial_users: 1,
+            roles: texts(&["app", "x", ROOT]),
+            initial_roles: 1,
+            passwords: texts(&["old", "new", "r"]),
+            ranges: ranges.map(|(key, end)| (key.into(), end.into())).into(),
+            keys: texts(&["/app/x", "/app/y", "/b"]),
+            values: &["1", "2", "3"],
+            is_partitioned: false,
+            admin_weights: FAULTS_ADMIN,
+            data_weights: FAULTS_DATA,
+        };
+        GeneratorOptions {
+            clients: 5,
+            calls: 135,
+            workload,
+            credentials: Credentials::SharedTokens,
+            status_percent: 3,
+            admin_percent: 41,
+            lost: (5, 100),
+            stage_us: 10_000,
+            fault_us: Some(15_000),
+            lag_max: 0,
+            token_rules: Some(token_rules),
+            is_client_only: false,
+            leaves_calls_open: true,
+            accepts_rejected_put: false,
+            skips_login_read_index: false,
+        }
+    }
+}
+
+fn texts(names: &[&str]) -> Vec<Text> {
+    names.iter().map(|name| Text::from(*name)).collect()
+}
+
+/// Weights in which grants outnumber revocations, so that most calls stay allowed.
+const LARGE_ADMIN: &[(u64, AdminKind)] = &[
+    (1, AdminKind::UserDelete),
+    (4, AdminKind::UserAdd),
+    (6, AdminKind::ChangePassword),
+    (1, AdminKind::RevokeRole),
+    (12, AdminKind::GrantRole),
+    (1, AdminKind::RevokePermission),
+    (10, AdminKind::GrantPermission),
+    (2, AdminKind::RoleGet),
+    (2, AdminKind::UserGet),
+    (1, AdminKind::UserList),
+];
+
+const LARGE_DATA: &[(u64, DataKind)] = &[
+    (5, DataKind::Delete(50)),
+    (5, DataKind::CreateTxn),
+    (36, DataKind::Put { prev_kv: false }),
+    (4, DataKind::Put { prev_kv: true }),
+    (2, DataKind::Range { limit: 4 }),
+    (10, DataKind::SerializableGet),
+    (38, DataKind::Get),
+];
+
+const CLIENT_ONLY_ADMIN: &[(u64, AdminKind)] = &[
+    (22, AdminKind::GrantRole),
+    (18, AdminKind::RevokeRole),
+    (10, AdminKind::ChangePassword),
+    (6, AdminKind::UserDelete),
+    (10, AdminKind::UserAdd),
+    (10, AdminKind::GrantPermission),
+    (6, AdminKind::RevokePermission),
+    (2, AdminKind::RoleDelete),
+    (4, AdminKind::RoleAdd),
+    (6, AdminKind::UserGet),
+    (3, AdminKind::RoleGet),
+    (2, AdminKind::UserList),
+    (1, AdminKind::AuthEnable),
+];
+
+const CLIENT_ONLY_DATA: &[(u64, DataKind)] = &[
+    (1, DataKind::Delete(50)),
+    (1, DataKind::UpdateTxn),
+    (1, DataKind::Range { limit: 0 }),
+    (9, DataKind::Get),
+    (8, DataKind::Put { prev_kv: false }),
+];
+
+const FAULTS_ADMIN: &[(u64, AdminKind)] = &[
+    (10, AdminKind::ChangePassword),
+    (10, AdminKind::UserAdd),
+    (3, AdminKind::UserDelete),
+    (10, AdminKind::GrantRole),
+    (10, AdminKind::RevokeRole),
+    (10, AdminKind::RoleAdd),
+    (3, AdminKind::RoleDelete),
+    (2, AdminKind::AuthDisable),
+    (20, AdminKind::AuthEnable),
+    (10, AdminKind::UserGet),
+    (10, AdminKind::RoleGet),
+    (5, AdminKind::UserList),
+    (5, AdminKind::RoleList),
+    (12, AdminKind::GrantPermission),
+    (8, AdminKind::RevokePermission),
+];
+
+const FAULTS_DATA: &[(u64, DataKind)] = &[
+    (1, DataKind::Delete(100)),
+    (1, DataKind::ValueTxn),
+    (1, DataKind::SerializableGet),
+    (1, DataKind::HistoricalRange),
+    (2, DataKind::Get),
+    (2, DataKind::Put { prev_kv: true }),
+];

@@ -1,0 +1,275 @@
+//! Interleaves the calls of concurrent clients, their stages in the cluster, and faults, in virtual time. Each client
+//! waits for one call at a time, but a call that timed out may still take effect later.
+
+use super::call::{CallStage, FakeCall};
+use super::client::FakeClients;
+use super::cluster::FakeCluster;
+use super::operations::choose_weighted;
+use super::options::GeneratorOptions;
+use super::recorder::MEMBERS;
+use crate::random::Rng;
+use crate::record::{History, Op, What};
+use std::collections::BTreeMap;
+
+/// Factor by which a lost request or an abandoned proposal can be slower than others.
+const LATE_FACTOR: u64 = 20;
+
+/// A scheduled step of the generator.
+#[derive(Clone, Copy)]
+enum Step {
+    /// The client with this index sends its next call.
+    Send(usize),
+    /// The call with this number advances inside the cluster.
+    Advance(u64),
+    /// The call with this number times out if it is lost, and otherwise returns as soon as it is answered.
+    Return(u64),
+    Fault,
+}
+
+#[derive(Clone, Copy)]
+enum FaultKind {
+    TogglePause,
+    Restart,
+    TokenEntry,
+}
+
+const FAULT_WEIGHTS: &[(u64, FaultKind)] = &[
+    (4, FaultKind::TogglePause),
+    (1, FaultKind::Restart),
+    (6, FaultKind::TokenEntry),
+];
+
+struct Scheduler<'a> {
+    options: &'a GeneratorOptions,
+    rng: Rng,
+    cluster: FakeCluster<'a>,
+    clients: FakeClients<'a>,
+    /// Pending steps, by time in microseconds and then by order of insertion.
+    queue: BTreeMap<(u64, u64), Step>,
+    steps_queued: u64,
+    /// Calls that have not returned, or that may still take effect.
+    calls: BTreeMap<u64, FakeCall>,
+    /// Index of the client that waits for each call.
+    waiting: BTreeMap<u64, usize>,
+    last_call: u64,
+    /// Number of calls sent after the setup.
+    calls_sent: u64,
+}
+
+/// Generates the history for a seed. Also returns the order in which the answered calls, and the lost calls that took
+/// effect, were decided.
+pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, Vec<u64>) {
+    let mut scheduler = Scheduler {
+        options,
+        rng: Rng(seed),
+        cluster: FakeCluster::start(options, Rng(!seed)),
+        clients: FakeClients::new(options),
+        queue: BTreeMap::new(),
+        steps_queued: 0,
+        calls: BTreeMap::new(),
+        waiting: BTreeMap::new(),
+        last_call: 0,
+        calls_sent: 0,
+    };
+    scheduler.set_up();
+    scheduler.run();
+    scheduler
+        .cluster
+        .stop()
+        .finish(seed, options.token_rules.unwrap_or_default())
+}
+
+impl Scheduler<'_> {
+    /// Executes the setup calls one after another, and schedules the first steps.
+    fn set_up(&mut self) {
+        for op in self.clients.setup_ops() {
+            let mut call = self.invoke(0, None, op, false);
+            while call.stage != CallStage::Answered {
+                call.advance(&mut self.cluster);
+            }
+            self.respond(0, call);
+        }
+        self.cluster.resume_all();
+        for client in 0..self.clients.start(&mut self.rng) {
+            let wait_us = self.rng.below(10_000);
+            self.schedule(wait_us, Step::Send(client));
+        }
+        self.schedule_fault();
+    }
+
+    fn run(&mut self) {
+        while let Some(((at_us, _), step)) = self.queue.pop_first() {
+            let has_sent_all = self.calls_sent >= self.options.calls;
+            if has_sent_all && self.options.leaves_calls_open {
+                return;
+            }
+            self.cluster.recorder.now_us = at_us;
+            match step {
+                Step::Send(_) if has_sent_all => {}
+                Step::Send(client) => self.send(client),
+                Step::Advance(number) => self.advance(number),
+                Step::Return(number) => self.try_return(number),
+                Step::Fault if has_sent_all => self.cluster.resume_all(),
+                Step::Fault => self.inject_fault(),
+            }
+        }
+    }
+
+    fn schedule(&mut self, wait_us: u64, step: Step) {
+        self.steps_queued += 1;
+        let at_us = self.cluster.recorder.now_us + wait_us;
+        self.queue.insert((at_us, self.steps_queued), step);
+    }
+
+    /// Returns a random one-way latency in microseconds: usually up to about 2 ms, sometimes much longer.
+    fn latency_us(&mut self) -> u64 {
+        let most = if self.rng.chance(10) { 20_000 } else { 2_000 };
+        200 + self.rng.below(most)
+    }
+
+    /// Returns a random duration of `stages` stages of a call, in microseconds.
+    fn stages_us(&mut self, stages: u64) -> u64 {
+        self.cluster.rng.between(0, stages * self.options.stage_us)
+    }
+
+    /// Records the invocation of a call on a random member.
+    fn invoke(&mut self, client: usize, token: Option<u64>, op: Op, is_lost: bool) -> FakeCall {
+        self.last_call += 1;
+        let member = self.rng.between(1, MEMBERS);
+        self.cluster.recorder.push(What::Invoke {
+            call: self.last_call,
+            client: format!("c{client}").into(),
+            member,
+            token,
+            op: Box::new(op.clone()),
+        });
+        FakeCall {
+            number: self.last_call,
+            member,
+            token,
+            op,
+            is_token_ignored: false,
+            stage: CallStage::Sent,
+            is_lost,
+            response: None,
+        }
+    }
+
+    /// Sends a client's next call, and schedules its arrival and its return.
+    fn send(&mut self, client: usize) {
+        self.calls_sent += 1;
+        if self.calls_sent == self.options.calls / 2 + 1 {
+            self.cluster.accepts_next_put = self.options.accepts_rejected_put;
+        }
+        let (model, rng) = (&self.cluster.model, &mut self.rng);
+        let (token, op) = self.clients.next_call(client, model, rng);
+        let (lost, out_of) = self.options.lost;
+        let is_lost = self.rng.below(out_of) < lost;
+        let call = self.invoke(client, token, op, is_lost);
+        let number = call.number;
+        self.calls.insert(number, call);
+        self.waiting.insert(number, client);
+        let request_us = self.latency_us();
+        // A lost call takes effect before its client times out, afterwards, or never.
+        if !is_lost || self.rng.chance(70) {
+            let is_late = is_lost && self.rng.chance(30);
+            let factor = if is_late { LATE_FACTOR } else { 1 };
+            self.schedule(request_us * factor, Step::Advance(number));
+        }
+        // The additional stages let a timeout hit a call in any stage.
+        let timeout_us = if is_lost { self.stages_us(2) } else { 0 };
+        let return_us = request_us + self.latency_us() + timeout_us + 1;
+        self.schedule(return_us, Step::Return(number));
+    }
+
+    /// Advances a call by one stage, or through all stages if they take no time.
+    fn advance(&mut self, number: u64) {
+        let Some(call) = self.calls.get_mut(&number) else {
+            return;
+        };
+        let was_proposed = matches!(call.stage, CallStage::Proposed { .. });
+        call.advance(&mut self.cluster);
+        let is_abandoned = !self.waiting.contains_key(&number);
+        if is_abandoned && (was_proposed || call.stage == CallStage::Answered) {
+            self.calls.remove(&number);
+        } else if call.stage != CallStage::Answered {
+            if self.options.stage_us == 0 {
+                return self.advance(number);
+            }
+            let is_proposed = matches!(call.stage, CallStage::Proposed { .. });
+            let is_late = call.is_lost && is_proposed && self.cluster.rng.chance(50);
+            let wait_us = 1 + self.stages_us(if is_late { LATE_FACTOR } else { 1 });
+            self.schedule(wait_us, Step::Advance(number));
+        }
+    }
+
+    /// Ends a call that is lost or answered, and lets its client continue. Checks any other call again later.
+    fn try_return(&mut self, number: u64) {
+        let Some(&client) = self.waiting.get(&number) else {
+            return; // A restart has already ended the call.
+        };
+        let call = &self.calls[&number];
+        if call.stage == CallStage::Answered {
+            let call = self.calls.remove(&number).expect("the call was just found");
+            self.respond(client, call);
+        } else if call.is_lost {
+            self.cluster.recorder.push_return(number, None);
+        } else {
+            let wait_us = 1 + self.stages_us(1);
+            return self.schedule(wait_us, Step::Return(number));
+        }
+        self.waiting.remove(&number);
+        let wait_us = self.rng.below(4_000);
+        self.schedule(wait_us, Step::Send(client));
+    }
+
+    /// Delivers an answered call's response, unless it is lost.
+    fn respond(&mut self, client: usize, call: FakeCall) {
+        let response = call.response.filter(|_| !call.is_lost);
+        if let Some(response) = &response {
+            self.clients
+                .receive(client, call.number, &call.op, response);
+        }
+        self.cluster.recorder.push_return(call.number, response);
+    }
+
+    fn schedule_fault(&mut self) {
+        if let Some(most_us) = self.options.fault_us {
+            let wait_us = self.cluster.rng.between(1, most_us);
+            self.schedule(wait_us, Step::Fault);
+        }
+    }
+
+    fn inject_fault(&mut self) {
+        let member = self.cluster.rng.between(1, MEMBERS);
+        match choose_weighted(&mut self.cluster.rng, FAULT_WEIGHTS) {
+            FaultKind::TogglePause => self.cluster.toggle_pause(member),
+            FaultKind::Restart => self.restart(member),
+            FaultKind::TokenEntry => {
+                if let Some(login) = self.clients.recent_token(&mut self.cluster.rng) {
+                    self.cluster.commit_token_entry(login);
+                }
+            }
+        }
+        self.schedule_fault();
+    }
+
+    /// Restarts a member. Its calls time out, and only those that it has already proposed can still take effect.
+    fn restart(&mut self, member: u64) {
+        let mut numbers = Vec::new();
+        for call in self.calls.values_mut().filter(|call| call.member == member) {
+            call.is_lost = true;
+            numbers.push((
+                call.number,
+                matches!(call.stage, CallStage::Proposed { .. }),
+            ));
+        }
+        for (number, is_proposed) in numbers {
+            self.try_return(number);
+            if !is_proposed {
+                self.calls.remove(&number);
+            }
+        }
+        self.cluster.restart(member);
+    }
+}
