@@ -1,14 +1,15 @@
 //! Generates the main clients of a broad plan: admins that change users and roles, and ordinary clients that log in and
 //! use their token on various members, use another client's token, or send no token.
 
-use super::admin_calls::{AdminCallGenerator, any_password};
-use super::cast::{InitialState, ORDINARY_USERS};
-use super::data_calls::DataCallGenerator;
-use crate::plan::{
-    Client, Cluster, MemberRole, MemberSelector, RunExpectations, Span, Step, StepOptions,
-};
+use super::calls::admin::{AdminCallGenerator, any_password};
+use super::calls::key_value::DataCallGenerator;
+use super::initial_state::{InitialState, ORDINARY_USERS};
+use super::ops::password;
+use super::steps::{ANY_MEMBER, LEADER, after, after_pause, new_client};
+use crate::plan::{Client, Cluster, MemberRole, MemberSelector, RunExpectations, Span, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
+use gatehouse_judge::text::Text;
 
 /// Choices for the longest pause between two calls, in milliseconds, from a busy client to an occasional one.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
@@ -71,7 +72,7 @@ pub(super) fn clients(
     // Alice is in every plan, because other clients use her permissions and her token.
     clients.push(alice_client(cluster, &mut data_calls, rng));
     for number in 1..=rng.between(1, 4) {
-        let behaviour = *rng.pick(&BEHAVIOURS).expect("not empty");
+        let behaviour = rng.one_of(&BEHAVIOURS);
         let name = format!("client-{number}");
         clients.push(ordinary_client(
             &name,
@@ -94,36 +95,26 @@ pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
 }
 
 fn pause(rng: &mut Rng) -> Span {
-    let high = *rng.pick(&PAUSES_MS).expect("not empty");
+    let high = rng.one_of(&PAUSES_MS);
     Span { low: 0, high }
-}
-
-fn step(op: Op, pause: Span) -> Step {
-    Step {
-        op,
-        when: StepOptions {
-            after_ms: Some(pause),
-            ..StepOptions::default()
-        },
-    }
 }
 
 fn random_members(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 6) {
-        1 => MemberSelector::Named(MemberRole::Leader),
+        1 => LEADER,
         2 => MemberSelector::Named(MemberRole::Follower),
         3 => MemberSelector::Named(MemberRole::LastFollower),
         4 => MemberSelector::One(rng.between(1, cluster.members)),
-        _ => MemberSelector::Named(MemberRole::Any),
+        _ => ANY_MEMBER,
     }
 }
 
-fn login(user: &str, password: gatehouse_judge::text::Text, pause: Span) -> Step {
+fn login(user: &str, password: Text, pause: Span) -> Step {
     let login = Op::Login {
         user: user.into(),
         password,
     };
-    step(login, pause)
+    after_pause(pause, login)
 }
 
 fn admin_client(
@@ -136,52 +127,43 @@ fn admin_client(
 ) -> Client {
     let mut steps = Vec::new();
     if !initial_state.auth_on && user == "root" {
-        steps.push(step(
-            Op::AuthEnable {},
-            Span {
-                low: 0,
-                high: 1_000,
-            },
-        ));
+        steps.push(after(0, 1_000, Op::AuthEnable {}));
     }
-    steps.push(login(user, format!("{user}-1").into(), Span::default()));
+    steps.push(login(user, password(user, 1).into(), Span::default()));
     // `root` never loses its permissions, so this put gives every run an allowed call.
     if user == "root" {
-        steps.push(step(data.put(rng), Span::default()));
+        steps.push(after(0, 0, data.put(rng)));
     }
     for _ in 0..rng.between(3, 8) {
         let pause = pause(rng);
         for (at, op) in calls.generate(rng).into_iter().enumerate() {
             // The calls of one action follow each other closely.
-            let after = if at == 0 {
+            let pause = if at == 0 {
                 pause
             } else {
                 Span { low: 0, high: 50 }
             };
-            steps.push(step(op, after));
+            steps.push(after_pause(pause, op));
         }
     }
     if user == "root" {
         // Faults may have made the first login fail, and the client's member may be permanently down. Log in and put
         // again, on any member.
         let mut last = [
-            login(user, format!("{user}-1").into(), pause(rng)),
-            step(data.put(rng), Span::default()),
+            login(user, password(user, 1).into(), pause(rng)),
+            after(0, 0, data.put(rng)),
         ];
         for step in &mut last {
-            step.when.member = Some(MemberSelector::Named(MemberRole::Any));
+            step.when.member = Some(ANY_MEMBER);
         }
         // Repeat the put, because a response can be lost when its member fails.
         last[1].when.repeat = Some(3);
         steps.extend(last);
     }
+    let member = random_members(cluster, rng);
     Client {
-        name: name.to_owned(),
-        member: random_members(cluster, rng),
         retry: user == "root" || rng.chance(0.5),
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client(name, member, steps)
     }
 }
 
@@ -190,15 +172,13 @@ fn alice_client(cluster: &Cluster, calls: &mut DataCallGenerator, rng: &mut Rng)
     first.when.label = Some("alice-in".to_owned());
     let mut steps = vec![first];
     for _ in 0..rng.between(4, 10) {
-        steps.push(step(calls.generate(rng), pause(rng)));
+        let op = calls.generate(rng);
+        steps.push(after_pause(pause(rng), op));
     }
+    let member = random_members(cluster, rng);
     Client {
-        name: "alice".to_owned(),
-        member: random_members(cluster, rng),
         retry: true,
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client("alice", member, steps)
     }
 }
 
@@ -211,7 +191,7 @@ fn ordinary_client(
 ) -> Client {
     let user = match behaviour {
         ClientBehaviour::Unauthorised => "dave",
-        _ => rng.pick(&ORDINARY_USERS).expect("not empty"),
+        _ => rng.one_of(&ORDINARY_USERS),
     };
     let login_member = rng.chance(0.4).then(|| random_members(cluster, rng));
     let mut steps = Vec::new();
@@ -229,13 +209,10 @@ fn ordinary_client(
         }
         steps.push(one_call(behaviour, calls, rng));
     }
+    let member = random_members(cluster, rng);
     Client {
-        name: name.to_owned(),
-        member: random_members(cluster, rng),
         retry: rng.chance(0.4),
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client(name, member, steps)
     }
 }
 
@@ -263,7 +240,7 @@ fn one_call(behaviour: ClientBehaviour, calls: &mut DataCallGenerator, rng: &mut
         },
         _ => calls.generate(rng),
     };
-    let mut step = step(op, pause(rng));
+    let mut step = after_pause(pause(rng), op);
     step.when.anonymous = matches!(behaviour, ClientBehaviour::Anonymous);
     if matches!(behaviour, ClientBehaviour::BorrowsToken) {
         step.when.use_token_of = Some("alice-in".to_owned());

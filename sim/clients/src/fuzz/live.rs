@@ -1,7 +1,9 @@
 //! Plans for real clusters, which can be observed only through client responses. These plans omit calls whose results
 //! depend on anything other than the clients' own calls.
 
-use super::{Profile, broad_plan};
+use super::broad::broad_plan;
+use super::ops::plain_get;
+use super::profile::Profile;
 use crate::plan::{Cluster, Plan, RunExpectations, SimpleTokenConfig, Span, Step};
 use gatehouse_judge::record::Op;
 
@@ -16,7 +18,9 @@ const LIMIT_MS: u64 = 60_000;
 pub fn live_plan(seed: u64) -> Plan {
     let mut plan = broad_plan(Profile::Auth, seed);
     plan.name = "live".to_owned();
-    plan.why = format!("Drawn from seed {seed}, for clusters that tell clients alone.");
+    plan.why = format!(
+        "Generated from seed {seed} for a real cluster, which is checked by its responses alone."
+    );
     plan.limit_ms = LIMIT_MS;
     plan.faults.clear();
     for_real_members(&mut plan);
@@ -60,15 +64,7 @@ fn adapt_step(step: &mut Step) -> (bool, bool) {
     }
     step.when.issue = None;
     step.when.resume = false;
-    step.op = Op::Get {
-        key: "a".into(),
-        range_end: "".into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    };
+    step.op = plain_get("a");
     (false, step.when.label.is_some())
 }
 

@@ -54,7 +54,8 @@ fn about_a_third_of_broad_plans_have_leases_and_a_third_have_watches() {
             // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
             // request options.
             let is_other = |client: &&Client| {
-                !client.name.starts_with("locker") && client.name != options::USER
+                !client.name.starts_with("locker")
+                    && client.name != topics::auth::request_options::USER
             };
             let others = clients.iter().filter(is_other);
             let mut steps = others.flat_map(|client| &client.steps);

@@ -1,6 +1,8 @@
 //! Generates plans with high latency or low bandwidth between members.
 
-use super::steps::{add_client, add_fault, add_small_calls, get, labelled, put, repeated, up_to};
+use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
+use crate::fuzz::ops::{plain_get, plain_put};
+use crate::fuzz::steps::repeated;
 use crate::plan::{Direction, FaultKind, MemberRole, MemberSelector, Plan, Span, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -43,8 +45,8 @@ pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     let bytes = usize::try_from(kbit * busy_ms / 8 / writers).expect("less than a megabyte");
     for writer in 1..=writers {
         let name = format!("large-{writer}");
-        let step = repeated(put(&name, "v".repeat(bytes)), rng.between(1, 2), 300);
-        let steps = vec![Step::plain(get(&name)), step];
+        let step = repeated(plain_put(&name, &"v".repeat(bytes)), rng.between(1, 2), 300);
+        let steps = vec![Step::plain(plain_get(&name)), step];
         add_client(plan, &name, MemberSelector::One(rng.between(1, 3)), steps);
     }
     add_small_calls(plan, 3, 1_000);

@@ -1,12 +1,11 @@
 //! Generates plans in which a compaction, defragmentation or snapshot is slow enough to overlap with other calls or
 //! with a fault.
 
-use super::steps::{
-    add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated, up_to,
-};
-use crate::plan::{DelayWindow, Direction, FaultKind, MemberRole, MemberSelector, Plan, Step};
+use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
+use crate::fuzz::ops::{add_user, plain_get, plain_put, plain_txn};
+use crate::fuzz::steps::{LEADER, after, after_pause, exactly, repeated, set_delay};
+use crate::plan::{Direction, FaultKind, MemberRole, MemberSelector, Plan, Step};
 use crate::rng::Rng;
-use gatehouse::window;
 use gatehouse_judge::record::Op;
 
 /// Number of keys that one transaction overwrites.
@@ -30,7 +29,7 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
         defragment.when.member = Some(MemberSelector::Named(MemberRole::Follower));
         steps.push(defragment);
     }
-    steps.push(repeated(put("later", "1".to_owned()), 6, 600));
+    steps.push(repeated(plain_put("later", "1"), 6, 600));
     add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
     add_small_calls(plan, 4, 800);
 }
@@ -52,7 +51,7 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
         overwrite(rounds),
         Step::plain(delete),
         labelled(compact, "compacted"),
-        after(get("k1"), 800),
+        after(800, 800, plain_get("k1")),
     ];
     add_client(plan, "bulk", MemberSelector::One(1), steps);
     // Each version is examined in the index and then removed from the store.
@@ -73,9 +72,9 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.row_us = Some(exactly(2_000));
     let steps = vec![
         overwrite(rng.between(1, 5)),
-        labelled(put("last", "1".to_owned()), "written"),
+        labelled(plain_put("last", "1"), "written"),
         Step::plain(Op::Defragment {}),
-        after(get("last"), 500),
+        after(500, 500, plain_get("last")),
     ];
     add_client(plan, "bulk", MemberSelector::One(1), steps);
     let (member, at_ms) = (MemberSelector::One(1), rng.between(0, 80));
@@ -96,23 +95,23 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         plan.cluster.snapshot_count,
         plan.cluster.snapshot_part_bytes,
     ) = (4, 100);
-    let user = || "alice".into();
-    plan.setup.push(Step::plain(Op::UserAdd {
-        user: user(),
-        password: "alice-1".into(),
-    }));
+    let user = "alice";
+    plan.setup.push(Step::plain(add_user(user)));
     let move_leader = |to, pause_ms| {
-        let mut step = after(Op::MoveLeader { to }, pause_ms);
-        step.when.member = Some(MemberSelector::Named(MemberRole::Leader));
+        let mut step = after_pause(exactly(pause_ms), Op::MoveLeader { to });
+        step.when.member = Some(LEADER);
         step
     };
     let steps = vec![
         move_leader(1, 0),
-        labelled(put("first", "1".to_owned()), "begun"),
+        labelled(plain_put("first", "1"), "begun"),
         overwrite(8),
-        after(Op::UserDelete { user: user() }, rng.between(2_000, 3_000)),
+        after_pause(
+            exactly(rng.between(2_000, 3_000)),
+            Op::UserDelete { user: user.into() },
+        ),
         move_leader(2, rng.between(0, 200)),
-        after(get("first"), 500),
+        after(500, 500, plain_get("first")),
     ];
     add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2]), steps);
     let (member, direction) = (MemberSelector::One(3), Direction::Both);
@@ -123,23 +122,14 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         0,
         1_700,
     );
-    plan.windows.push(DelayWindow {
-        name: window::DelayWindow::SnapshotPartToNext.name().to_owned(),
-        member: None,
-        ms: up_to(200, 2),
-        chance: 1.0,
-    });
+    let name = gatehouse::window::DelayWindow::SnapshotPartToNext.name();
+    set_delay(&mut plan.windows, name, None, up_to(200, 2));
 }
 
 /// Returns a step that overwrites the same keys in `rounds` transactions.
 fn overwrite(rounds: u64) -> Step {
-    let puts = (0..KEYS).map(|key| put(&format!("k{key}"), "v".to_owned()));
-    let txn = Op::Txn {
-        compare: Vec::new(),
-        success: puts.collect(),
-        failure: Vec::new(),
-    };
-    repeated(txn, rounds, 0)
+    let puts = (0..KEYS).map(|key| plain_put(&format!("k{key}"), "v"));
+    repeated(plain_txn(puts.collect()), rounds, 0)
 }
 
 /// Returns the revision that an empty store reaches after `writes` writes.

@@ -6,8 +6,9 @@ mod links;
 mod maintenance;
 mod steps;
 
-use super::cast::{login_as, password};
+use super::ops::{add_user, grant_role};
 use super::profile::Profile;
+use super::steps::login_step;
 use crate::plan::{LivenessCheck, Plan, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -59,18 +60,12 @@ pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Pl
 
 fn enable_auth(plan: &mut Plan) {
     let setup = [
-        Op::UserAdd {
-            user: "root".into(),
-            password: password("root", 1).into(),
-        },
-        Op::GrantRole {
-            user: "root".into(),
-            role: "root".into(),
-        },
+        add_user("root"),
+        grant_role("root", "root"),
         Op::AuthEnable {},
     ];
     plan.setup.extend(setup.map(Step::plain));
     for client in &mut plan.clients {
-        client.steps.insert(0, Step::plain(login_as("root")));
+        client.steps.insert(0, login_step("root"));
     }
 }

@@ -1,39 +1,9 @@
 //! Helpers that build the steps, clients and faults of plans that focus on costs.
 
-use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberSelector, Plan, Span, Step};
+use crate::fuzz::ops::{plain_get, plain_put};
+use crate::fuzz::steps::{exactly, new_client, repeated};
+use crate::plan::{Fault, FaultKind, FaultTime, MemberSelector, Plan, Span, Step};
 use gatehouse_judge::record::Op;
-
-pub(super) fn put(key: &str, value: String) -> Op {
-    Op::Put {
-        key: key.into(),
-        value: value.into(),
-        prev_kv: false,
-        lease: 0,
-    }
-}
-
-pub(super) fn get(key: &str) -> Op {
-    Op::Get {
-        key: key.into(),
-        range_end: "".into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
-}
-
-/// Returns a step that runs `times` times, each after a pause of up to `pause_ms`.
-pub(super) fn repeated(op: Op, times: u64, pause_ms: u64) -> Step {
-    let mut step = Step::plain(op);
-    step.when.repeat = Some(times);
-    step.when.after_ms = Some(Span {
-        low: 0,
-        high: pause_ms,
-    });
-    step
-}
 
 pub(super) fn labelled(op: Op, label: &str) -> Step {
     let mut step = Step::plain(op);
@@ -41,26 +11,14 @@ pub(super) fn labelled(op: Op, label: &str) -> Step {
     step
 }
 
-pub(super) fn after(op: Op, ms: u64) -> Step {
-    let mut step = Step::plain(op);
-    step.when.after_ms = Some(exactly(ms));
-    step
-}
-
 pub(super) fn add_client(plan: &mut Plan, name: &str, member: MemberSelector, steps: Vec<Step>) {
-    plan.clients.push(Client {
-        name: name.to_owned(),
-        certificate: None,
-        member,
-        retry: false,
-        copies: None,
-        steps,
-    });
+    plan.clients.push(new_client(name, member, steps));
 }
 
 /// Adds a client that writes and reads one small key, going round-robin over all members.
 pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
-    let ops = (0..rounds).flat_map(|round| [put("small", round.to_string()), get("small")]);
+    let ops =
+        (0..rounds).flat_map(|round| [plain_put("small", &round.to_string()), plain_get("small")]);
     let steps = ops.map(|op| repeated(op, 1, pause_ms)).collect();
     let members = MemberSelector::Rotate((1..=plan.cluster.members).collect());
     add_client(plan, "small", members, steps);
@@ -82,13 +40,6 @@ pub(super) fn add_fault(
         for_ms: kind.lasts().then_some(exactly(for_ms)),
     };
     plan.faults.push(Fault { kind, when });
-}
-
-pub(super) fn exactly(number: u64) -> Span {
-    Span {
-        low: number,
-        high: number,
-    }
 }
 
 /// Returns the span from `high / divisor` to `high`.

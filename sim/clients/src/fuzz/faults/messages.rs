@@ -1,10 +1,11 @@
-//! Adds message faults to some generated plans: for a while, individual messages between members are lost, delayed or
-//! duplicated.
+//! Message faults: for a while, individual messages between members are lost, delayed or duplicated.
 
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::steps::exactly;
 use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFaultRates, Span};
 use crate::rng::Rng;
 
-/// Fraction of the seeds that have message faults.
+/// Fraction of the broad plans that have message faults.
 const SEED_SHARE: f64 = 0.2;
 
 /// Choices for the fraction of messages that are lost, duplicated or delayed.
@@ -16,11 +17,11 @@ const AT_MS_MAX: u64 = 4_000;
 const FOR_MS_MAX: u64 = 6_000;
 
 /// For some seeds, adds a message fault. It is appended, so that the other faults are not affected.
-pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
     if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;
     }
-    let mut share = || *rng.pick(&FAULT_RATES).expect("not empty");
+    let mut share = || rng.one_of(&FAULT_RATES);
     let (lost, twice, late) = (share(), share(), share());
     let fates = MessageFaultRates {
         lost,
@@ -28,12 +29,8 @@ pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut
         late,
         ms: Span {
             low: 0,
-            high: *rng.pick(&[20, 100, 800]).expect("not empty"),
+            high: rng.one_of(&[20, 100, 800]),
         },
-    };
-    let exactly = |number| Span {
-        low: number,
-        high: number,
     };
     faults.push(Fault {
         kind: FaultKind::Messages { fates },
@@ -43,4 +40,18 @@ pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut
             ..FaultTime::default()
         },
     });
+}
+
+/// Delays and reorders messages for the whole of a focused plan, and for some seeds also loses or duplicates them.
+pub(super) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let fates = MessageFaultRates {
+        lost: rng.one_of(&[0.0, 0.1]),
+        twice: rng.one_of(&[0.0, 0.3]),
+        late: rng.one_of(&[0.15, 0.4]),
+        ms: Span {
+            low: 0,
+            high: rng.one_of(&[150, 500]),
+        },
+    };
+    builder.add_fault(FaultKind::Messages { fates }, 50, 2 * builder.duration_ms);
 }

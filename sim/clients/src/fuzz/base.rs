@@ -1,0 +1,78 @@
+//! The starting point of every generated plan: the empty plan, and the RNG of each of its parts.
+
+use super::profile::Profile;
+use crate::plan::{
+    Cluster, LivenessCheck, Network, Plan, RunExpectations, SimpleTokenConfig, VERSION,
+};
+use crate::rng::{Rng, RngPurpose};
+
+/// The parts of a plan that each have their own RNG. The numbers must not change, because they determine which plan a
+/// seed produces.
+#[derive(Clone, Copy)]
+pub(super) enum PlanPart {
+    Config = 1,
+    InitialState = 2,
+    Clients = 3,
+    Faults = 4,
+    Windows = 5,
+    Leases = 6,
+    Watches = 7,
+    Burst = 8,
+    Length = 9,
+    Jwt = 10,
+    Messages = 11,
+    Races = 12,
+    Members = 13,
+    Comparisons = 14,
+    Maintenance = 15,
+    PermissionEdges = 16,
+    TokenExpiry = 17,
+    InFlight = 18,
+    Retention = 19,
+    Locks = 20,
+    Options = 21,
+    V2 = 22,
+    BoundaryValues = 23,
+    Focus = 24,
+    Pollers = 25,
+    Transports = 26,
+    Costs = 40,
+}
+
+pub(super) fn part_rng(profile: Profile, seed: u64, part: PlanPart) -> Rng {
+    Rng::new(seed, RngPurpose::Plan(profile as u64 * 100 + part as u64))
+}
+
+/// Returns a plan for `seed` without steps or faults.
+pub(super) fn empty_plan(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Plan {
+    let profile = profile.name();
+    Plan {
+        version: VERSION,
+        name: format!("fuzz-{profile}"),
+        why: format!("Generated from seed {seed} of the profile \"{profile}\"."),
+        seeds: vec![seed],
+        bug: None,
+        shows: Vec::new(),
+        limit_ms: LIMIT_MS,
+        setup: Vec::new(),
+        tokens: SimpleTokenConfig::default(),
+        liveness: None,
+        expect: RunExpectations::default(),
+        clients: Vec::new(),
+        faults: Vec::new(),
+        windows: Vec::new(),
+        cluster,
+        network,
+    }
+}
+
+/// Virtual time after which a run counts as stuck, in milliseconds. It is many times the duration of the slowest plan.
+const LIMIT_MS: u64 = 300_000;
+
+pub(super) fn liveness() -> LivenessCheck {
+    LivenessCheck {
+        user: "root".to_owned(),
+        password: "root-1".to_owned(),
+        key: "liveness".to_owned(),
+    }
+}

@@ -1,0 +1,150 @@
+//! Generates key-value calls.
+
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::initial_state::{KEYS, RANGES};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Compare, Op, Operand};
+
+/// The kind of a generated key-value call.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::fuzz) enum DataCallKind {
+    Put,
+    Get,
+    SerializableGet,
+    GetAtRevision,
+    StreamedGet,
+    Delete,
+    Txn,
+}
+
+/// Relative weight of each kind of call.
+const KIND_WEIGHTS: [(u64, DataCallKind); 7] = [
+    (6, DataCallKind::Put),
+    (5, DataCallKind::Get),
+    (3, DataCallKind::SerializableGet),
+    (1, DataCallKind::GetAtRevision),
+    (1, DataCallKind::StreamedGet),
+    (1, DataCallKind::Delete),
+    (3, DataCallKind::Txn),
+];
+
+/// Maximum nesting depth of transactions, counting the outermost.
+const DEPTH_MAX: u64 = 3;
+
+/// Generates key-value calls from the subset of kinds that one seed has selected.
+pub(in crate::fuzz) struct DataCallGenerator {
+    kinds: WeightedChoices<DataCallKind>,
+    value_counter: u64,
+}
+
+impl DataCallGenerator {
+    pub(in crate::fuzz) fn new(rng: &mut Rng) -> DataCallGenerator {
+        DataCallGenerator {
+            kinds: WeightedChoices::random_subset(&KIND_WEIGHTS, rng),
+            value_counter: 0,
+        }
+    }
+
+    /// Generates one random call.
+    pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Op {
+        match self.kinds.choose(rng) {
+            DataCallKind::Put => self.put(rng),
+            DataCallKind::Get => get(rng, false, 0, false),
+            DataCallKind::SerializableGet => get(rng, true, 0, false),
+            DataCallKind::StreamedGet => get(rng, false, 0, true),
+            // The revision may be before the first write, within the history, or in the future.
+            DataCallKind::GetAtRevision => {
+                let revision = rng.between_i64(1, 25);
+                get(rng, false, revision, false)
+            }
+            DataCallKind::Delete => delete(rng),
+            DataCallKind::Txn => self.txn(rng, DEPTH_MAX),
+        }
+    }
+
+    /// Generates a put whose value is unique within the plan.
+    pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
+        self.value_counter += 1;
+        Op::Put {
+            key: key(rng).into(),
+            value: format!("v{}", self.value_counter).into(),
+            prev_kv: rng.chance(0.3),
+            lease: 0,
+        }
+    }
+
+    fn txn(&mut self, rng: &mut Rng, depth: u64) -> Op {
+        let compare = (0..rng.between(0, 2)).map(|_| compare(rng)).collect();
+        Op::Txn {
+            compare,
+            success: self.branch(rng, depth),
+            failure: self.branch(rng, depth),
+        }
+    }
+
+    fn branch(&mut self, rng: &mut Rng, depth: u64) -> Vec<Op> {
+        let mut ops = Vec::new();
+        // A branch must not write the same key twice, so it gets at most one write.
+        let mut may_write = true;
+        for _ in 0..rng.between(0, 2) {
+            let write = may_write && rng.chance(0.5);
+            may_write &= !write;
+            ops.push(match (write, rng.between(1, 6)) {
+                (true, 1) => delete(rng),
+                (true, 2) if depth > 1 => self.txn(rng, depth - 1),
+                (true, _) => self.put(rng),
+                (false, _) => get(rng, false, 0, false),
+            });
+        }
+        ops
+    }
+}
+
+fn key(rng: &mut Rng) -> &'static str {
+    rng.one_of(&KEYS)
+}
+
+/// Returns a random single key or range, as `(key, range_end)`.
+fn target(rng: &mut Rng) -> (&'static str, &'static str) {
+    if rng.chance(0.5) {
+        (key(rng), "")
+    } else {
+        rng.one_of(&RANGES)
+    }
+}
+
+fn get(rng: &mut Rng, serializable: bool, revision: i64, in_parts: bool) -> Op {
+    let (key, range_end) = target(rng);
+    let limited = rng.chance(0.15);
+    Op::Get {
+        key: key.into(),
+        range_end: range_end.into(),
+        serializable,
+        limit: if limited { 2 } else { 0 },
+        revision,
+        count_only: rng.chance(0.1),
+        in_parts,
+    }
+}
+
+fn delete(rng: &mut Rng) -> Op {
+    let (key, range_end) = target(rng);
+    Op::Delete {
+        key: key.into(),
+        range_end: range_end.into(),
+        prev_kv: rng.chance(0.3),
+    }
+}
+
+fn compare(rng: &mut Rng) -> Compare {
+    let number = rng.between_i64(0, 4);
+    let equals = match rng.between(1, 3) {
+        1 => Operand::Value("first".into()),
+        2 => Operand::Version(number),
+        _ => Operand::ModRevision(number),
+    };
+    Compare {
+        key: key(rng).into(),
+        equals,
+    }
+}

@@ -1,0 +1,246 @@
+//! Generates key-value requests with all their options.
+
+use crate::fuzz::initial_state::{KEYS, LEASES, RANGES};
+use crate::rng::Rng;
+use gatehouse_judge::record::{
+    Compare, GetOptions, Op, Operand, PutOptions, Relation, SortBy, WatchOptions,
+};
+use gatehouse_judge::text::Text;
+
+/// Generates the key-value requests of one plan.
+pub(in crate::fuzz) struct RequestGenerator {
+    /// Fraction of the puts that have a lease.
+    lease_share: f64,
+    /// Revisions at which the plan compacts. Reads and watches use these revisions and their neighbours.
+    compaction_revisions: [i64; 3],
+    value_counter: u64,
+}
+
+impl RequestGenerator {
+    pub(in crate::fuzz) fn new(lease_share: f64, rng: &mut Rng) -> RequestGenerator {
+        let compaction_revisions = [
+            rng.between_i64(3, 8),
+            rng.between_i64(7, 14),
+            rng.between_i64(12, 24),
+        ];
+        RequestGenerator {
+            lease_share,
+            compaction_revisions,
+            value_counter: 0,
+        }
+    }
+
+    pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
+        self.value_counter += 1;
+        let (key, prev_kv) = (rng.one_of(&KEYS).into(), rng.chance(0.3));
+        let options = PutOptions {
+            ignore_value: rng.chance(0.12),
+            ignore_lease: rng.chance(0.12),
+        };
+        let is_leased = !options.ignore_lease && rng.chance(self.lease_share);
+        let lease = if is_leased { rng.one_of(&LEASES) } else { 0 };
+        // Large values are stored through a different code path.
+        let width = if rng.chance(0.05) { 220 } else { 0 };
+        let value = match options.ignore_value {
+            true => Text::default(),
+            false => format!("v{:0width$}", self.value_counter).into(),
+        };
+        if options == PutOptions::default() {
+            return Op::Put {
+                key,
+                value,
+                prev_kv,
+                lease,
+            };
+        }
+        Op::PutWith {
+            key,
+            value,
+            prev_kv,
+            lease,
+            options,
+        }
+    }
+
+    /// Generates a read. Only a read outside a transaction can be streamed in parts.
+    pub(in crate::fuzz) fn get(&self, outside_txn: bool, rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
+        let revision = self.revision(0.25, rng);
+        if rng.chance(0.4) {
+            let (count_only, in_parts) = (rng.chance(0.25), outside_txn && rng.chance(0.3));
+            return Op::Get {
+                key,
+                range_end,
+                serializable,
+                limit,
+                revision,
+                count_only,
+                in_parts,
+            };
+        }
+        let fields = [
+            SortBy::Version,
+            SortBy::CreateRevision,
+            SortBy::ModRevision,
+            SortBy::Value,
+        ];
+        let options = Box::new(GetOptions {
+            sort_by: if rng.chance(0.5) {
+                rng.one_of(&fields)
+            } else {
+                SortBy::Key
+            },
+            descending: rng.chance(0.3),
+            keys_only: rng.chance(0.2),
+            min_mod_revision: self.revision(0.12, rng),
+            max_mod_revision: self.revision(0.12, rng),
+            min_create_revision: self.revision(0.12, rng),
+            max_create_revision: self.revision(0.12, rng),
+        });
+        Op::GetWith {
+            key,
+            range_end,
+            serializable,
+            limit,
+            revision,
+            options,
+        }
+    }
+
+    pub(in crate::fuzz) fn delete(rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        Op::Delete {
+            key,
+            range_end,
+            prev_kv: rng.chance(0.4),
+        }
+    }
+
+    /// Generates a transaction with at most `depth` levels of nested transactions.
+    pub(in crate::fuzz) fn txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
+        if rng.chance(0.4) {
+            return self.single_part_txn(depth, rng);
+        }
+        let compare = (0..rng.between(0, 2)).map(|_| self.compare(rng)).collect();
+        let last = if rng.chance(0.3) { 4 } else { 10 };
+        let [success, failure] = [(); 2].map(|()| {
+            let ops = (0..rng.between(0, 3)).map(|_| match rng.between(1, last) {
+                1..=4 => self.get(false, rng),
+                5 => RequestGenerator::delete(rng),
+                6 if depth > 0 => self.txn(depth - 1, rng),
+                _ => self.put(rng),
+            });
+            ops.collect()
+        });
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        }
+    }
+
+    /// Generates a transaction with a single comparison or operation, so that one permission check decides its outcome.
+    fn single_part_txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
+        let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
+        let branch = if rng.chance(0.7) {
+            &mut success
+        } else {
+            &mut failure
+        };
+        match rng.between(1, 5) {
+            1 => compare.push(self.compare(rng)),
+            2 => branch.push(self.get(false, rng)),
+            3 => branch.push(RequestGenerator::delete(rng)),
+            4 if depth > 0 => branch.push(self.single_part_txn(depth - 1, rng)),
+            _ => branch.push(self.put(rng)),
+        }
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        }
+    }
+
+    pub(in crate::fuzz) fn compact(&self, rng: &mut Rng) -> Op {
+        Op::Compact {
+            revision: rng.one_of(&self.compaction_revisions),
+        }
+    }
+
+    pub(in crate::fuzz) fn watch(&self, for_ms: u64, rng: &mut Rng) -> Op {
+        let (key, range_end) = target(rng);
+        let twin = rng.chance(0.3);
+        let options = WatchOptions {
+            no_put: rng.chance(0.1),
+            no_delete: rng.chance(0.15),
+            prev_kv: rng.chance(0.5),
+            progress: rng.chance(0.4),
+            twin,
+            twin_behind: !twin && rng.chance(0.6),
+        };
+        Op::WatchWith {
+            key,
+            range_end,
+            start_revision: self.revision(0.5, rng),
+            for_ms,
+            options,
+        }
+    }
+
+    fn compare(&self, rng: &mut Rng) -> Compare {
+        let (key, range_end) = target(rng);
+        let operand = match rng.between(1, 5) {
+            1 => Operand::Value(rng.one_of(&["", "first", "v3"]).into()),
+            2 => Operand::Version(rng.between_i64(0, 3)),
+            3 => Operand::ModRevision(self.revision(0.8, rng)),
+            4 => Operand::CreateRevision(self.revision(0.8, rng)),
+            _ => Operand::Lease(rng.between_i64(0, 2)),
+        };
+        let relations = [
+            Relation::Equals,
+            Relation::Differs,
+            Relation::Greater,
+            Relation::Less,
+        ];
+        Compare::new(key, range_end, rng.one_of(&relations), operand)
+    }
+
+    /// With probability `chance`, returns a revision at or next to a compaction revision. Otherwise returns 0.
+    fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
+        if rng.chance(chance) {
+            rng.one_of(&self.compaction_revisions) + rng.one_of(&[-1, 0, 0, 1])
+        } else {
+            0
+        }
+    }
+}
+
+fn target(rng: &mut Rng) -> (Text, Text) {
+    let (key, range_end) = match rng.between(1, 4) {
+        1 => (rng.one_of(&KEYS), ""),
+        // The range that alice may use from the start.
+        2 => ("a", "c"),
+        _ => rng.one_of(&RANGES),
+    };
+    (key.into(), range_end.into())
+}
+
+/// Generates a random lease call.
+pub(in crate::fuzz) fn lease_call(rng: &mut Rng) -> Op {
+    let lease = rng.one_of(&LEASES);
+    match rng.between(1, 12) {
+        1..=3 => Op::LeaseGrant {
+            lease,
+            // The last TTL is one second above the maximum.
+            ttl: rng.one_of(&[1, 1, 1, 2, 2, 2, 0, 9_000_000_001]),
+        },
+        4 | 5 => Op::LeaseRevoke { lease },
+        6..=8 => Op::LeaseKeepAlive { lease },
+        9 => Op::Leases {},
+        _ => Op::LeaseTimeToLive {
+            lease,
+            keys: rng.chance(0.8),
+        },
+    }
+}

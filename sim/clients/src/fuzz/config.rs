@@ -1,0 +1,144 @@
+//! Generates the configuration of a plan: cluster, tokens, network and delay windows.
+
+use super::profile::Profile;
+use crate::plan::{Client, Cluster, DelayWindow, Network, SimpleTokenConfig, Span};
+use crate::rng::Rng;
+use gatehouse::window;
+use gatehouse_judge::record::Retention;
+
+/// Maximum clock drift in either direction, in parts per million.
+const DRIFT_PPM_MAX: u64 = 50_000;
+
+pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
+    let members = match rng.between(1, 20) {
+        1 => 1,
+        2..=4 => 5,
+        _ => 3,
+    };
+    let (heartbeat_ms, election_ms) = rng.one_of(&[(30, 300), (50, 500), (100, 1_000)]);
+    let defaults = Cluster::default();
+    let short_log = profile == Profile::Disk || rng.chance(0.4);
+    let drift_ppm = if rng.chance(0.3) {
+        (0..members).map(|_| drift(rng)).collect()
+    } else {
+        Vec::new()
+    };
+    Cluster {
+        members,
+        heartbeat_ms,
+        election_ms,
+        drift_ppm,
+        snapshot_count: if short_log {
+            rng.between(3, 30)
+        } else {
+            defaults.snapshot_count
+        },
+        snapshot_part_bytes: if short_log {
+            usize::try_from(rng.between(100, 3_000)).expect("the part size fits in usize")
+        } else {
+            defaults.snapshot_part_bytes
+        },
+        ..defaults
+    }
+}
+
+/// Fraction of the seeds with corruption checks. Only the `default` and `disk` profiles enable them.
+const CORRUPTION_CHECK_SHARE: f64 = 0.3;
+
+/// For some seeds, makes the members compare their states. The comparisons must find no difference.
+pub(super) fn add_corruption_checks(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
+    if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(CORRUPTION_CHECK_SHARE) {
+        cluster.compare_ms = rng.between(100, 2_000);
+        cluster.compare_at_start = rng.chance(0.4);
+    }
+}
+
+/// Fraction of the seeds with automatic compaction.
+const AUTO_COMPACTION_SHARE: f64 = 0.15;
+
+/// For some seeds, enables periodic compaction with a short retention. Retention by revision count is not used, because
+/// it first compacts after five minutes and no generated plan runs that long.
+pub(super) fn add_auto_compaction(cluster: &mut Cluster, rng: &mut Rng) {
+    if rng.chance(AUTO_COMPACTION_SHARE) {
+        cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
+    }
+}
+
+/// Returns a random clock drift, in parts per million.
+pub(super) fn drift(rng: &mut Rng) -> i64 {
+    let drift = i64::try_from(rng.between(0, 2 * DRIFT_PPM_MAX)).expect("the drift fits in i64");
+    drift - i64::try_from(DRIFT_PPM_MAX).expect("the drift fits in i64")
+}
+
+pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> SimpleTokenConfig {
+    let defaults = SimpleTokenConfig::default();
+    let short_lived = rng.chance(if profile == Profile::Disk { 0.1 } else { 0.3 });
+    let few = rng.chance(0.15);
+    SimpleTokenConfig {
+        ttl_ms: if short_lived {
+            // The TTL must be at least ten heartbeats, and long enough for a token to stay valid while the hashes of
+            // all members are read.
+            rng.between(2_000, 6_000)
+        } else {
+            defaults.ttl_ms
+        },
+        per_user_max: if few {
+            rng.between(1, 3)
+        } else {
+            defaults.per_user_max
+        },
+        total_max: defaults.total_max,
+    }
+}
+
+pub(super) fn network(rng: &mut Rng) -> Network {
+    let high = rng.one_of(&[5, 10, 10, 30, 80]);
+    let loss = rng.one_of(&[0.0, 0.0, 0.0, 0.01, 0.05]);
+    Network {
+        latency_ms: Span { low: 1, high },
+        loss,
+        bandwidth_kbit: None,
+    }
+}
+
+/// Fraction of the seeds that produce a long plan.
+const LONG_PLAN_SHARE: f64 = 0.04;
+
+/// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
+/// previous one.
+pub(super) fn repeat_steps(clients: &mut [Client], rng: &mut Rng) {
+    if !rng.chance(LONG_PLAN_SHARE) {
+        return;
+    }
+    let times = rng.between(2, 6);
+    for client in clients {
+        let mut repeated = client.steps.clone();
+        for step in &mut repeated {
+            // Labels must be unique.
+            step.when.label = None;
+        }
+        for _ in 0..times {
+            client.steps.extend(repeated.iter().cloned());
+        }
+    }
+}
+
+/// Selects a random subset of the delay windows. Each adds delays on one member or on all.
+pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<DelayWindow> {
+    let mut windows = Vec::new();
+    for window in window::DelayWindow::ALL {
+        if rng.chance(0.75) {
+            continue;
+        }
+        let high = rng.one_of(&[5, 30, 150, 400]);
+        let member = rng.chance(0.4);
+        let member = member.then(|| rng.between(1, cluster.members));
+        windows.push(DelayWindow {
+            name: window.name().to_owned(),
+            member,
+            ms: Span { low: 0, high },
+            chance: rng.one_of(&[0.05, 0.3, 1.0]),
+        });
+    }
+    windows
+}

@@ -1,0 +1,234 @@
+//! The nemeses of focused plans: each is a fault scenario, with the cluster configuration that it needs.
+
+use super::messages;
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::config;
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::profile::Profile;
+use crate::fuzz::steps::{LEADER, after, set_delay};
+use crate::fuzz::topics::membership;
+use crate::plan::{Direction, FaultKind, MemberSelector, Span};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// The fault scenario of a focused plan.
+#[derive(Clone, Copy)]
+pub(in crate::fuzz) enum Nemesis {
+    /// No faults, and a single member. Only the correctness of the responses is tested.
+    None,
+    /// A single member loses power, and has no peers from which to recover lost data.
+    Restarts,
+    /// A member is unavailable until it needs a snapshot, and may then become leader.
+    Snapshot,
+    /// One member receives all messages from its peers late.
+    Lag,
+    /// Messages between members are delayed and reordered.
+    LateMessages,
+    /// Leadership is transferred repeatedly, with faults such as power losses during the transfers.
+    Elections,
+    /// All members lose power, and one restarts long before the others.
+    Outage,
+    /// A new member joins.
+    Join,
+}
+
+impl Nemesis {
+    pub(in crate::fuzz) fn choose(profile: Profile, rng: &mut Rng) -> Nemesis {
+        let (network, disks) = match profile {
+            Profile::Disk => (0, 2),
+            Profile::Default => (1, 2),
+            Profile::Auth | Profile::Jwt | Profile::V2 => (1, 1),
+        };
+        let weighted = [
+            (4 * network, Nemesis::None),
+            (disks, Nemesis::Restarts),
+            (2 * disks, Nemesis::Snapshot),
+            (2 * network, Nemesis::Lag),
+            (network, Nemesis::LateMessages),
+            (disks, Nemesis::Elections),
+            (disks, Nemesis::Outage),
+            (disks, Nemesis::Join),
+        ];
+        WeightedChoices::all_of(&weighted).choose(rng)
+    }
+
+    pub(in crate::fuzz) fn apply(self, builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+        let cluster = &mut builder.plan.cluster;
+        (cluster.heartbeat_ms, cluster.election_ms) = (60, 360);
+        (cluster.members, builder.duration_ms) = match self {
+            Nemesis::None => (1, 600),
+            Nemesis::Restarts => (1, 1_500),
+            _ => (3, 1_500),
+        };
+        if matches!(self, Nemesis::Snapshot) || rng.chance(0.15) {
+            cluster.snapshot_count = rng.between(3, 8);
+            cluster.snapshot_part_bytes = rng.one_of(&[300, 3_000]);
+        }
+        builder.plan.windows = config::windows(cluster, rng);
+        builder.plan.windows.retain(|window| window.ms.high <= 30);
+        match self {
+            Nemesis::None => {}
+            Nemesis::Restarts => restarts(builder, rng),
+            Nemesis::Snapshot => snapshot(builder, rng),
+            Nemesis::Lag => lag(builder, rng),
+            Nemesis::LateMessages => messages::add_focused(builder, rng),
+            Nemesis::Elections => elections(builder, rng),
+            Nemesis::Outage => outage(builder, rng),
+            Nemesis::Join => membership::add_focused(builder, rng),
+        }
+    }
+}
+
+fn restarts(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    for round in 0..rng.between(1, 3) {
+        let kill = FaultKind::Kill {
+            member: MemberSelector::One(1),
+        };
+        builder.add_fault(
+            kill,
+            500 * round + rng.between(200, 600),
+            rng.between(5, 50),
+        );
+    }
+    builder.starting_member = rng.chance(0.5).then_some(1);
+    // Defragmenting syncs the store, so that a restart reads rows from the store instead of replaying the write-ahead
+    // log (WAL).
+    if rng.chance(0.5) {
+        builder.add_client("root", MemberSelector::One(1), vec![Op::Defragment {}; 2]);
+    }
+}
+
+fn outage(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let (first, at_ms) = (rng.between(1, 3), rng.between(200, 700));
+    for member in 1..=3 {
+        let for_ms = if member == first {
+            rng.between(5, 100)
+        } else {
+            rng.between(300, 900)
+        };
+        builder.add_fault(
+            FaultKind::Kill {
+                member: MemberSelector::One(member),
+            },
+            at_ms,
+            for_ms,
+        );
+    }
+    builder.starting_member = Some(first);
+}
+
+fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let lagging_member = rng.between(1, 3);
+    builder.lagging_member = Some(lagging_member);
+    let (member, direction) = (MemberSelector::One(lagging_member), Direction::Both);
+    let (start_ms, downtime_ms) = (rng.between(100, 500), rng.between(400, 900));
+    if rng.chance(0.4) {
+        builder.add_fault(FaultKind::Kill { member }, start_ms, downtime_ms);
+        builder.starting_member = rng.chance(0.5).then_some(lagging_member);
+        if rng.chance(0.6) {
+            interrupt_transfer(builder, lagging_member, start_ms + downtime_ms, rng);
+        }
+    } else {
+        // Keep the partition until the connection breaks, because only then are the entries in transit lost.
+        builder.duration_ms += 1_200;
+        builder.add_fault(
+            FaultKind::CutOff { member, direction },
+            start_ms,
+            downtime_ms + 1_200,
+        );
+    }
+    let recovered_ms = builder.duration_ms;
+    match rng.between(1, 4) {
+        1 => {}
+        2 => {
+            let kill = FaultKind::Kill {
+                member: MemberSelector::One(lagging_member),
+            };
+            builder.add_fault(kill, recovered_ms + rng.between(0, 200), 20);
+        }
+        _ => {
+            let mover = builder.add_client("root", LEADER, Vec::new());
+            mover.steps.push(after(
+                recovered_ms,
+                recovered_ms + 400,
+                Op::MoveLeader { to: lagging_member },
+            ));
+        }
+    }
+}
+
+/// Slows down the snapshot transfer that begins at `back_ms`, and cuts the power of its sender or receiver.
+fn interrupt_transfer(
+    builder: &mut FocusedPlanBuilder,
+    lagging_member: u64,
+    back_ms: u64,
+    rng: &mut Rng,
+) {
+    let name = gatehouse::window::DelayWindow::SnapshotPartToNext.name();
+    builder.plan.cluster.snapshot_part_bytes = 300;
+    set_delay(
+        &mut builder.plan.windows,
+        name,
+        None,
+        Span { low: 10, high: 40 },
+    );
+    let member = if rng.chance(0.8) {
+        MemberSelector::One(lagging_member)
+    } else {
+        LEADER
+    };
+    let downtime_ms = rng.one_of(&[20, 600, 2_000]);
+    builder.add_fault(
+        FaultKind::Kill { member },
+        back_ms + rng.between(150, 450),
+        downtime_ms,
+    );
+    builder.duration_ms += downtime_ms;
+}
+
+fn lag(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let lagging_member = rng.between(1, 3);
+    builder.lagging_member = Some(lagging_member);
+    let slow = FaultKind::SlowLink {
+        a: (1..=3).filter(|member| *member != lagging_member).collect(),
+        b: vec![lagging_member],
+        ms: Span {
+            low: 10,
+            high: rng.one_of(&[40, 120]),
+        },
+        direction: Direction::OneWay,
+    };
+    builder.add_fault(slow, rng.between(0, 200), builder.duration_ms);
+}
+
+fn elections(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let candidates = rng.between(2, 3);
+    let moves = (0..10).map(|turn| Op::MoveLeader {
+        to: turn % candidates + 1,
+    });
+    let mover = builder.add_client("root", LEADER, moves.collect());
+    let label = |number| Some(format!("move-{number}"));
+    for (number, step) in (1..).zip(&mut mover.steps[1..]) {
+        (step.when.label, step.when.timeout_ms) = (label(number), Some(300));
+    }
+    match rng.between(1, 5) {
+        1 | 2 => messages::add_focused(builder, rng),
+        3 => {
+            builder.add_fault(
+                FaultKind::CutPeers { member: LEADER },
+                rng.between(100, 800),
+                100,
+            );
+        }
+        _ => {
+            for number in [2_u64, 6, 9] {
+                let kill = FaultKind::Kill {
+                    member: MemberSelector::One(rng.between(1, 3)),
+                };
+                builder
+                    .add_fault(kill, rng.between(10, 40), 10)
+                    .wait_for_start = label(number);
+            }
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! Generates the fault schedule. The profile selects the kinds of faults, and their times fall within the clients'
+//! running time.
+
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::config::drift;
+use crate::fuzz::profile::Profile;
+use crate::fuzz::steps::{LEADER, exactly};
+use crate::plan::{
+    Cluster, Direction, DiskOperation, Fault, FaultKind, FaultTime, MemberRole, MemberSelector,
+    Span,
+};
+use crate::rng::Rng;
+
+/// Latest start of a fault, in milliseconds after the clients have started.
+const START_MS_MAX: u64 = 7_000;
+
+/// Choices for the longest duration of a fault, in milliseconds.
+const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
+
+/// Longest time for which all members are down, in milliseconds.
+const ALL_DOWN_MS_MAX: u64 = 700;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FaultChoice {
+    Kill,
+    KillAll,
+    Pause,
+    CutOff,
+    CutPeers,
+    Isolate,
+    Partition,
+    SlowLink,
+    Latency,
+    Loss,
+    ClockDrift,
+    ClockJump,
+    PowerCut,
+    DiskError,
+    DiskFull,
+    DiskStall,
+    DiskSlow,
+    DiskRot,
+}
+
+const CRASHES: [(u64, FaultChoice); 3] = [
+    (4, FaultChoice::Kill),
+    (1, FaultChoice::KillAll),
+    (4, FaultChoice::PowerCut),
+];
+
+const NETWORK: [(u64, FaultChoice); 8] = [
+    (2, FaultChoice::Pause),
+    (4, FaultChoice::CutOff),
+    (3, FaultChoice::CutPeers),
+    (2, FaultChoice::Isolate),
+    (3, FaultChoice::Partition),
+    (2, FaultChoice::SlowLink),
+    (1, FaultChoice::Latency),
+    (1, FaultChoice::Loss),
+];
+
+const DISKS: [(u64, FaultChoice); 5] = [
+    (3, FaultChoice::DiskError),
+    (2, FaultChoice::DiskFull),
+    (2, FaultChoice::DiskStall),
+    (2, FaultChoice::DiskSlow),
+    (2, FaultChoice::DiskRot),
+];
+
+const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, FaultChoice::ClockJump)];
+
+/// Clock faults with higher weights, for the `jwt` profile, in which token expiry depends on clocks.
+const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
+    [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
+
+fn fault_choices(profile: Profile, rng: &mut Rng) -> WeightedChoices<FaultChoice> {
+    let all = match profile {
+        Profile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
+        Profile::Auth | Profile::V2 => [&CRASHES[..1], &NETWORK, &CLOCKS].concat(),
+        Profile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),
+        Profile::Jwt => [&CRASHES[..1], &NETWORK, &FREQUENT_CLOCK_FAULTS].concat(),
+    };
+    WeightedChoices::random_subset(&all, rng)
+}
+
+pub(in crate::fuzz) fn generate(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<Fault> {
+    let choices = fault_choices(profile, rng);
+    let min_faults = u64::from(profile == Profile::Disk);
+    let mut faults = Vec::new();
+    // Limit disk corruption, so that the undamaged members always form a quorum.
+    let mut may_rot = (cluster.members - 1) / 2;
+    for _ in 0..rng.between(min_faults, 5) {
+        let kind = choices.choose(rng);
+        if kind == FaultChoice::DiskRot {
+            if may_rot == 0 {
+                continue;
+            }
+            may_rot -= 1;
+        }
+        let mut when = random_timing(rng);
+        if kind == FaultChoice::KillAll || cluster.members == 1 {
+            // No member serves during this fault. Keep it short, because clients give up after retrying for about a
+            // second.
+            when.for_ms = Some(exactly(rng.between(20, ALL_DOWN_MS_MAX)));
+        }
+        if kind == FaultChoice::KillAll {
+            faults.extend((1..=cluster.members).map(|member| Fault {
+                kind: FaultKind::Kill {
+                    member: MemberSelector::One(member),
+                },
+                when: when.clone(),
+            }));
+            continue;
+        }
+        let kind = generate_fault(kind, cluster, rng);
+        if !kind.lasts() {
+            when.for_ms = None;
+        }
+        faults.push(Fault { kind, when });
+    }
+    faults
+}
+
+fn random_timing(rng: &mut Rng) -> FaultTime {
+    let at = rng.between(0, START_MS_MAX);
+    let longest = rng.one_of(&LONGEST_MS);
+    let lasts = rng.between(20, longest);
+    FaultTime {
+        at_ms: exactly(at),
+        for_ms: Some(exactly(lasts)),
+        ..FaultTime::default()
+    }
+}
+
+fn random_target(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
+    match rng.between(1, 4) {
+        1 => LEADER,
+        2 => MemberSelector::Named(MemberRole::Follower),
+        _ => MemberSelector::One(rng.between(1, cluster.members)),
+    }
+}
+
+fn direction(rng: &mut Rng) -> Direction {
+    if rng.chance(0.3) {
+        Direction::OneWay
+    } else {
+        Direction::Both
+    }
+}
+
+/// Splits the members into two non-empty groups. Returns `None` if all members end up in one group, as a single member
+/// always does.
+fn sides(cluster: &Cluster, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
+    let alone = rng.between(1, cluster.members);
+    let (a, b): (Vec<u64>, Vec<u64>) =
+        (1..=cluster.members).partition(|member| *member == alone || rng.chance(0.3));
+    (!b.is_empty()).then_some((a, b))
+}
+
+fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
+    let member = random_target(cluster, rng);
+    match kind {
+        FaultChoice::Kill | FaultChoice::KillAll => FaultKind::Kill { member },
+        FaultChoice::Pause => FaultKind::Pause { member },
+        FaultChoice::CutOff => FaultKind::CutOff {
+            member,
+            direction: direction(rng),
+        },
+        FaultChoice::CutPeers => FaultKind::CutPeers { member: LEADER },
+        FaultChoice::Isolate => FaultKind::Isolate { member },
+        FaultChoice::Partition => match sides(cluster, rng) {
+            Some((a, b)) => FaultKind::Partition {
+                a,
+                b,
+                direction: direction(rng),
+            },
+            None => FaultKind::Isolate { member },
+        },
+        FaultChoice::SlowLink => match sides(cluster, rng) {
+            Some((a, b)) => FaultKind::SlowLink {
+                a,
+                b,
+                ms: Span { low: 10, high: 200 },
+                direction: direction(rng),
+            },
+            None => FaultKind::Pause { member },
+        },
+        FaultChoice::Latency => FaultKind::Latency {
+            ms: Span { low: 1, high: 150 },
+        },
+        FaultChoice::Loss => FaultKind::Loss { rate: 0.2 },
+        FaultChoice::ClockDrift => FaultKind::ClockDrift {
+            member,
+            ppm: drift(rng),
+        },
+        FaultChoice::ClockJump => {
+            let ms = rng.between_i64(0, 7_200_000) - 3_600_000;
+            FaultKind::ClockJump { member, ms }
+        }
+        FaultChoice::PowerCut
+        | FaultChoice::DiskError
+        | FaultChoice::DiskFull
+        | FaultChoice::DiskStall
+        | FaultChoice::DiskSlow
+        | FaultChoice::DiskRot => generate_disk_fault(kind, member, rng),
+    }
+}
+
+fn generate_disk_fault(kind: FaultChoice, member: MemberSelector, rng: &mut Rng) -> FaultKind {
+    match kind {
+        FaultChoice::DiskError => {
+            let operation = if rng.chance(0.5) {
+                DiskOperation::Write
+            } else {
+                DiskOperation::Sync
+            };
+            let few = rng.chance(0.5);
+            FaultKind::DiskError {
+                member,
+                operation,
+                next: few.then(|| rng.between(1, 5)),
+            }
+        }
+        FaultChoice::DiskFull => FaultKind::DiskFull {
+            member,
+            room: exactly(4_096 * rng.between(0, 16)),
+        },
+        FaultChoice::DiskStall => FaultKind::DiskStall { member },
+        FaultChoice::DiskSlow => FaultKind::DiskSlow {
+            member,
+            ms: exactly(rng.between(5, 500)),
+        },
+        FaultChoice::DiskRot => FaultKind::DiskRot {
+            member,
+            bytes: rng.between(1, 20),
+            running: rng.chance(0.4),
+        },
+        _ => FaultKind::PowerCut {
+            member,
+            operations: exactly(rng.between(0, 60)),
+        },
+    }
+}

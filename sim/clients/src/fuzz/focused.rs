@@ -1,0 +1,93 @@
+//! Generates focused plans, which are short and dense and have one workload topic and one nemesis (fault scenario).
+//! Clients make many calls on the topic, with all their options, while the faults happen. A focused plan is cheaper to
+//! run than a broad one, and reaches states that need several steps in the right order.
+
+use super::choices::WeightedChoices;
+use super::faults::nemesis::Nemesis;
+use super::focused_builder::FocusedPlanBuilder;
+use super::initial_state::InitialState;
+use super::profile::Profile;
+use super::topics::{
+    auth, jwt, keys, leases, locks, maintenance, pollers, stale_reads, tokens, watches,
+};
+use crate::plan::{Plan, Span};
+use crate::rng::Rng;
+
+/// The workload of a focused plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WorkloadTopic {
+    Keys,
+    Auth,
+    Leases,
+    Watches,
+    StaleReads,
+    LocksAndElections,
+    Tokens,
+    Maintenance,
+    KeepAlives,
+}
+
+const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
+    (3, WorkloadTopic::Keys),
+    (4, WorkloadTopic::Auth),
+    (4, WorkloadTopic::Leases),
+    (4, WorkloadTopic::Watches),
+    (4, WorkloadTopic::StaleReads),
+    (4, WorkloadTopic::LocksAndElections),
+    (3, WorkloadTopic::Tokens),
+    (1, WorkloadTopic::Maintenance),
+    (1, WorkloadTopic::KeepAlives),
+];
+
+/// Fraction of the `default` profile's focused plans that use JWTs.
+const JWT_SHARE: f64 = 0.3;
+
+/// Fills an empty plan with a random topic and nemesis.
+pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
+    let uses_jwt = profile == Profile::Jwt || profile == Profile::Default && rng.chance(JWT_SHARE);
+    let topic = WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng);
+    let nemesis = match topic {
+        // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
+        WorkloadTopic::Maintenance => Nemesis::None,
+        WorkloadTopic::KeepAlives => {
+            rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
+        }
+        WorkloadTopic::StaleReads => {
+            rng.one_of(&[Nemesis::Elections, Nemesis::LateMessages, Nemesis::Lag])
+        }
+        // Installing a snapshot moves open watches past changes that their member never applied.
+        WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
+        _ => Nemesis::choose(profile, rng),
+    };
+    let mut initial_state = InitialState::generate(rng);
+    initial_state.auth_on = true;
+    plan.setup = initial_state.setup();
+    plan.network.latency_ms = Span { low: 1, high: 5 };
+    let mut builder = FocusedPlanBuilder::new(plan);
+    nemesis.apply(&mut builder, rng);
+    match topic {
+        WorkloadTopic::Keys => keys::add_focused(&mut builder, rng),
+        WorkloadTopic::Auth => auth::add_focused(&mut builder, rng),
+        WorkloadTopic::Leases => leases::add_focused(&mut builder, rng),
+        WorkloadTopic::Watches => watches::add_focused(&mut builder, rng),
+        WorkloadTopic::StaleReads => stale_reads::add_focused(&mut builder, rng),
+        WorkloadTopic::LocksAndElections => locks::add_focused(&mut builder, rng),
+        WorkloadTopic::Tokens => tokens::add_focused(&mut builder, rng),
+        WorkloadTopic::Maintenance => maintenance::add_focused(&mut builder, rng),
+        WorkloadTopic::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
+    }
+    pollers::add_focused(&mut builder, rng);
+    if builder.plan.cluster.members > 1
+        && matches!(
+            topic,
+            WorkloadTopic::Auth | WorkloadTopic::StaleReads | WorkloadTopic::Tokens
+        )
+    {
+        stale_reads::add_dependent_calls(&mut builder, rng);
+    }
+    let mut plan = builder.plan;
+    if uses_jwt {
+        jwt::add_focused(&mut plan, rng);
+    }
+    plan
+}

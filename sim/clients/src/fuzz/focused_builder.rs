@@ -1,0 +1,94 @@
+//! A builder for focused plans.
+
+use super::ops::login_as;
+use super::steps::{ANY_MEMBER, after, exactly, insert_before_auth_enable, login_step, new_client};
+use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberSelector, Plan};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// User name that stands for a client that does not log in.
+pub(super) const ANONYMOUS: &str = "anonymous";
+
+/// A focused plan under construction, with the facts about its faults that the workload needs.
+pub(super) struct FocusedPlanBuilder {
+    pub(super) plan: Plan,
+    /// Time for which the clients should run, in milliseconds.
+    pub(super) duration_ms: u64,
+    /// The member that the faults cause to lag, if any.
+    pub(super) lagging_member: Option<u64>,
+    /// The member that restarts or joins, if a client should poll it during its start.
+    pub(super) starting_member: Option<u64>,
+}
+
+impl FocusedPlanBuilder {
+    pub(super) fn new(plan: Plan) -> FocusedPlanBuilder {
+        FocusedPlanBuilder {
+            plan,
+            duration_ms: 0,
+            lagging_member: None,
+            starting_member: None,
+        }
+    }
+
+    /// Adds a set-up step that runs before auth is enabled.
+    pub(super) fn add_setup_step(&mut self, op: Op) {
+        insert_before_auth_enable(&mut self.plan.setup, op);
+    }
+
+    /// Returns all members except the lagging one, to be used round-robin.
+    pub(super) fn up_to_date_members(&self) -> MemberSelector {
+        let all = 1..=self.plan.cluster.members;
+        MemberSelector::Rotate(
+            all.filter(|member| Some(*member) != self.lagging_member)
+                .collect(),
+        )
+    }
+
+    /// Chooses the member that a client calls, with a bias towards the lagging member.
+    pub(super) fn random_member(&self, rng: &mut Rng) -> MemberSelector {
+        match (rng.between(1, 4), self.lagging_member) {
+            (1, _) => ANY_MEMBER,
+            (2 | 3, Some(laggard)) => MemberSelector::One(laggard),
+            _ => MemberSelector::One(rng.between(1, self.plan.cluster.members)),
+        }
+    }
+
+    /// Adds a client that logs in as `user` and spreads `ops` over the plan's duration. It retries as etcd's clients
+    /// do.
+    pub(super) fn add_client(
+        &mut self,
+        user: &str,
+        member: MemberSelector,
+        ops: Vec<Op>,
+    ) -> &mut Client {
+        let high = 2 * self.duration_ms / (ops.len() as u64 + 1);
+        let mut steps = vec![login_step(user)];
+        steps.extend(ops.into_iter().map(|op| after(0, high, op)));
+        steps.retain(|step| step.op != login_as(ANONYMOUS));
+        let name = format!("{user}-{}", self.plan.clients.len() + 1);
+        self.plan.clients.push(Client {
+            retry: true,
+            ..new_client(&name, member, steps)
+        });
+        self.plan
+            .clients
+            .last_mut()
+            .expect("a client was just added")
+    }
+
+    /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns its timing for further changes.
+    pub(super) fn add_fault(&mut self, kind: FaultKind, at_ms: u64, for_ms: u64) -> &mut FaultTime {
+        let when = FaultTime {
+            at_ms: exactly(at_ms),
+            for_ms: Some(exactly(for_ms)),
+            ..FaultTime::default()
+        };
+        self.plan.faults.push(Fault { kind, when });
+        &mut self
+            .plan
+            .faults
+            .last_mut()
+            .expect("a fault was just added")
+            .when
+    }
+}

@@ -1,0 +1,114 @@
+//! Constructors for the calls that several generators use. None of them uses an RNG.
+
+use gatehouse_judge::record::{Grant, GrantKind, Op, WatchOptions};
+
+/// Returns the ID of `user`'s password with the given number. Number 1 is the initial password.
+pub(super) fn password(user: &str, number: u64) -> String {
+    format!("{user}-{number}")
+}
+
+/// Returns a login with `user`'s initial password.
+pub(super) fn login_as(user: &str) -> Op {
+    Op::Login {
+        user: user.into(),
+        password: password(user, 1).into(),
+    }
+}
+
+/// Returns a put of one key without a lease or options.
+pub(super) fn plain_put(key: &str, value: &str) -> Op {
+    Op::Put {
+        key: key.into(),
+        value: value.into(),
+        prev_kv: false,
+        lease: 0,
+    }
+}
+
+/// Returns a serializable read of one key.
+pub(super) fn serializable_get(key: &str) -> Op {
+    Op::Get {
+        key: key.into(),
+        range_end: String::new().into(),
+        serializable: true,
+        limit: 0,
+        revision: 0,
+        count_only: false,
+        in_parts: false,
+    }
+}
+
+/// Returns a linearizable read of one key.
+pub(super) fn plain_get(key: &str) -> Op {
+    range_get(key, "", 0)
+}
+
+/// Returns a linearizable read of a range at `revision`, or at the newest revision if `revision` is 0.
+pub(super) fn range_get(key: &str, range_end: &str, revision: i64) -> Op {
+    Op::Get {
+        key: key.into(),
+        range_end: range_end.into(),
+        serializable: false,
+        limit: 0,
+        revision,
+        count_only: false,
+        in_parts: false,
+    }
+}
+
+/// Returns a transaction without comparisons, which always runs `ops`.
+pub(super) fn plain_txn(ops: Vec<Op>) -> Op {
+    Op::Txn {
+        compare: Vec::new(),
+        success: ops,
+        failure: Vec::new(),
+    }
+}
+
+/// Returns a watch on all keys that requests progress notifications.
+pub(super) fn watch_with_progress(for_ms: u64) -> Op {
+    Op::WatchWith {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        start_revision: 0,
+        for_ms,
+        options: WatchOptions {
+            progress: true,
+            ..WatchOptions::default()
+        },
+    }
+}
+
+/// Returns a call that creates `user` with the initial password.
+pub(super) fn add_user(user: &str) -> Op {
+    Op::UserAdd {
+        user: user.into(),
+        password: password(user, 1).into(),
+    }
+}
+
+pub(super) fn grant_role(user: &str, role: &str) -> Op {
+    Op::GrantRole {
+        user: user.into(),
+        role: role.into(),
+    }
+}
+
+pub(super) fn revoke_role(user: &str, role: &str) -> Op {
+    Op::RevokeRole {
+        user: user.into(),
+        role: role.into(),
+    }
+}
+
+pub(super) fn grant_permission(role: &str, kind: GrantKind, key: &str, range_end: &str) -> Op {
+    let grant = Grant {
+        kind,
+        key: key.into(),
+        range_end: range_end.into(),
+    };
+    Op::GrantPermission {
+        role: role.into(),
+        grant,
+    }
+}

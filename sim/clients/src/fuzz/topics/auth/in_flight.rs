@@ -1,0 +1,106 @@
+//! Adds auth changes that race with calls in flight. Many writes by alice, or one admin call by `boss`, are delayed
+//! between token lookup and proposal while `root` revokes the role or deletes the user. Random calls rarely produce
+//! this overlap.
+
+use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::ops::{add_user, grant_role, plain_put, revoke_role};
+use crate::fuzz::steps::{after, login_step, new_client, repeated, set_delay};
+use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Fraction of the seeds that have these clients.
+const SEED_SHARE: f64 = 0.05;
+
+/// The delay window that holds the calls on the member that receives them.
+const WINDOW: &str = "token-resolved-to-proposed";
+
+/// Label of the step that `root` waits for.
+const SENT_LABEL: &str = "in-flight";
+
+/// For some seeds, adds the clients and the delay window that holds their calls.
+pub(in crate::fuzz) fn add_broad(
+    clients: &mut Vec<Client>,
+    windows: &mut Vec<DelayWindow>,
+    cluster: &Cluster,
+    rng: &mut Rng,
+) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let member = rng.between(1, cluster.members);
+    // `root` uses a member without the delay, if the cluster has more than one.
+    let other = member % cluster.members + 1;
+    let (delayed_clients, changes, ms) = if rng.chance(0.5) {
+        (writers(rng), revocation(), Span { low: 60, high: 150 })
+    } else {
+        let ms = Span {
+            low: 400,
+            high: 500,
+        };
+        (vec![admin()], recreate_admin(), ms)
+    };
+    set_delay(windows, WINDOW, Some(member), ms);
+    for (name, copies, steps) in delayed_clients {
+        clients.push(Client {
+            copies,
+            ..new_client(name, MemberSelector::One(member), steps)
+        });
+    }
+    clients.push(new_client("reviser", MemberSelector::One(other), changes));
+}
+
+/// A client whose calls are delayed: its name, number of copies, and steps.
+type DelayedClient = (&'static str, Option<u64>, Vec<Step>);
+
+/// Returns many clients that write as alice almost without pause, and one whose labelled write signals that the writes
+/// have begun.
+fn writers(rng: &mut Rng) -> Vec<DelayedClient> {
+    let put = plain_put("a", "in-flight");
+    let writes = repeated(put.clone(), rng.between(4, 8), 5);
+    let mut first = after(0, 5, put);
+    first.when.label = Some(SENT_LABEL.to_owned());
+    vec![
+        (
+            "throng",
+            Some(rng.between(10, 16)),
+            vec![login_step("alice"), writes],
+        ),
+        ("herald", None, vec![login_step("alice"), first]),
+    ]
+}
+
+fn revocation() -> Vec<Step> {
+    let (user, role) = ("alice", ALICES_ROLE);
+    vec![
+        login_step("root"),
+        step_after_send(revoke_role(user, role)),
+        after(0, 300, grant_role(user, role)),
+    ]
+}
+
+/// Returns an admin client that creates a role.
+fn admin() -> DelayedClient {
+    let role = "of-nobody".into();
+    let mut add = after(0, 300, Op::RoleAdd { role });
+    add.when.label = Some(SENT_LABEL.to_owned());
+    ("deputy", None, vec![login_step("boss"), add])
+}
+
+/// Returns steps that delete the admin `boss` and create a new user with the same name.
+fn recreate_admin() -> Vec<Step> {
+    let user = "boss";
+    vec![
+        login_step("root"),
+        step_after_send(Op::UserDelete { user: user.into() }),
+        Step::plain(add_user(user)),
+        after(0, 300, grant_role(user, "root")),
+    ]
+}
+
+/// Returns a step that waits until the delayed calls have been sent.
+fn step_after_send(op: Op) -> Step {
+    let mut step = after(0, 40, op);
+    step.when.wait_for_start = Some(SENT_LABEL.to_owned());
+    step
+}

@@ -1,0 +1,44 @@
+//! Workloads for users, roles and permissions. Each submodule adds one race or edge case to some broad plans. Focused
+//! plans get a dense mix of auth calls.
+
+pub(in crate::fuzz) mod bursts;
+pub(in crate::fuzz) mod in_flight;
+pub(in crate::fuzz) mod request_options;
+pub(in crate::fuzz) mod revocations;
+pub(in crate::fuzz) mod single_checks;
+
+use crate::fuzz::calls::mix::WorkloadCallKind::{
+    Admin, AuthEdgeCase, AuthQuery, Delete, Get, Login, PermissionChange, Put,
+};
+use crate::fuzz::calls::mix::WorkloadGenerator;
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Adds changes to users and roles, made by admins and attempted by users without permission.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    if rng.chance(0.5) {
+        builder.add_setup_step(Op::RoleAdd {
+            role: "root".into(),
+        });
+    }
+    let mut workload = WorkloadGenerator::new(0.0, rng);
+    let mix = [
+        (4, Admin),
+        (3, PermissionChange),
+        (3, AuthQuery),
+        (3, AuthEdgeCase),
+    ];
+    workload.add(builder, "root", 16, &mix, rng);
+    workload.add(builder, "boss", 6, &mix, rng);
+    let mix = [
+        (3, Put),
+        (4, Get),
+        (1, Delete),
+        (3, AuthQuery),
+        (2, Admin),
+        (1, AuthEdgeCase),
+        (1, Login),
+    ];
+    workload.add_users(builder, 14, &mix, rng);
+}

@@ -1,0 +1,118 @@
+//! Adds races between a call and a revocation. An admin waits until a call by alice has been sent, immediately revokes
+//! her role or changes her password, and then writes a value that she must not see. Random calls rarely produce this
+//! overlap.
+
+use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::ops::{
+    grant_role, login_as, password, plain_put, plain_txn, revoke_role, serializable_get,
+};
+use crate::fuzz::steps::{ANY_MEMBER, after, new_client, set_delay_if_absent};
+use crate::plan::{Client, DelayWindow, Span, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Fraction of the seeds that have these races.
+const SEED_SHARE: f64 = 0.2;
+
+/// Keys that alice may read and write from the start.
+const KEYS: [&str; 3] = ["a", "a1", "b"];
+
+/// The delay windows in which a revocation can overtake a call.
+const WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
+/// Choices for the longest delay in these windows, in milliseconds.
+const DELAY_MS_MAX: [u64; 3] = [30, 150, 400];
+
+/// The call that alice has in flight when her access is revoked.
+#[derive(Clone, Copy)]
+enum RacingCall {
+    Login,
+    SerializableGet,
+    SerializableTxn,
+}
+
+/// For some seeds, adds alice's client and the admin's. They are appended, so that the other clients keep their
+/// numbers.
+pub(in crate::fuzz) fn add_broad(
+    clients: &mut Vec<Client>,
+    windows: &mut Vec<DelayWindow>,
+    rng: &mut Rng,
+) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let kinds = [
+        RacingCall::Login,
+        RacingCall::SerializableGet,
+        RacingCall::SerializableTxn,
+    ];
+    let kind = rng.one_of(&kinds);
+    let mut racer = vec![after(0, 0, login_as("alice"))];
+    let mut rival = vec![after(0, 0, login_as("root"))];
+    for round in 1..=rng.between(1, 4) {
+        race(kind, round, (&mut racer, &mut rival), rng);
+    }
+    clients.push(new_client("racer", ANY_MEMBER, racer));
+    clients.push(Client {
+        retry: true,
+        ..new_client("rival", ANY_MEMBER, rival)
+    });
+    let ms = Span {
+        low: 0,
+        high: rng.one_of(&DELAY_MS_MAX),
+    };
+    for name in WINDOWS {
+        set_delay_if_absent(windows, name, None, ms);
+    }
+}
+
+/// Adds the steps of one race. Alice's role and password are restored at its end.
+fn race(
+    kind: RacingCall,
+    round: u64,
+    (racer, rival): (&mut Vec<Step>, &mut Vec<Step>),
+    rng: &mut Rng,
+) {
+    let key = rng.one_of(&KEYS);
+    let (begun, revoked) = (format!("begun-{round}"), format!("taken-{round}"));
+    let (call, revoke, restore) = match kind {
+        RacingCall::Login => (login_as("alice"), change_password(2), change_password(1)),
+        RacingCall::SerializableGet => (
+            serializable_get(key),
+            revoke_role("alice", ALICES_ROLE),
+            grant_role("alice", ALICES_ROLE),
+        ),
+        RacingCall::SerializableTxn => {
+            let txn = plain_txn(vec![serializable_get(key)]);
+            (
+                txn,
+                revoke_role("alice", ALICES_ROLE),
+                grant_role("alice", ALICES_ROLE),
+            )
+        }
+    };
+    let mut call = after(0, 800, call);
+    call.when.label = Some(begun.clone());
+    racer.push(call);
+    let mut revoke = after(0, 60, revoke);
+    revoke.when.wait_for_start = Some(begun);
+    rival.extend([revoke, put(key, &format!("secret-{round}"))]);
+    let end = rival.last_mut().expect("pushed above");
+    end.when.label = Some(revoked.clone());
+    // Test what alice's token still allows after the revocation has been acknowledged.
+    let mut last = put(key, &format!("stolen-{round}"));
+    last.when.wait_for = Some(revoked);
+    racer.push(last);
+    rival.push(after(50, 300, restore));
+    racer.push(after(400, 700, login_as("alice")));
+}
+
+fn change_password(number: u64) -> Op {
+    Op::ChangePassword {
+        user: "alice".into(),
+        password: password("alice", number).into(),
+    }
+}
+
+fn put(key: &str, value: &str) -> Step {
+    Step::plain(plain_put(key, value))
+}

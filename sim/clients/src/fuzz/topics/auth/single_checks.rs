@@ -1,0 +1,86 @@
+//! Adds a client that repeats a call whose outcome depends on exactly one auth check: a comparison in a nested
+//! transaction, a single key at the end of a range, or the protection of `root`. If a call could be denied for several
+//! reasons, a missing check would go unnoticed.
+
+use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::ops::{grant_permission, login_as, plain_txn, revoke_role, serializable_get};
+use crate::fuzz::steps::{ANY_MEMBER, after, insert_before_auth_enable, new_client, repeated};
+use crate::plan::{Client, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
+
+/// Fraction of the seeds that have this client.
+const SEED_SHARE: f64 = 0.25;
+
+/// Longest pause between the client's calls, in milliseconds.
+const PAUSE_MS_MAX: u64 = 600;
+
+/// The single auth check on which the client's calls depend.
+#[derive(Clone, Copy)]
+enum DecidingCheck {
+    /// The permission check of a comparison in a nested transaction.
+    InnerComparison,
+    /// The permission on a single key that is also the exclusive end of a granted range.
+    LastKey,
+    /// The rule that `root` cannot be deleted or lose its role while auth is enabled.
+    Root,
+}
+
+/// For some seeds, adds the client and the set-up steps that it needs.
+pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let checks = [
+        DecidingCheck::InnerComparison,
+        DecidingCheck::LastKey,
+        DecidingCheck::Root,
+    ];
+    let (user, ops) = match rng.one_of(&checks) {
+        DecidingCheck::InnerComparison => ("alice", vec![inner_comparison(rng)]),
+        DecidingCheck::LastKey => {
+            insert_before_auth_enable(setup, grant_last_key());
+            ("alice", vec![serializable_get("c")])
+        }
+        // While auth is disabled, deleting `root` would succeed and break the later steps that need it.
+        DecidingCheck::Root if !auth_stays_enabled(setup, clients) => return,
+        DecidingCheck::Root => ("boss", attempts_to_remove_root()),
+    };
+    let mut steps = vec![after(0, PAUSE_MS_MAX, login_as(user))];
+    steps.extend(
+        ops.into_iter()
+            .map(|op| repeated(op, rng.between(2, 5), PAUSE_MS_MAX)),
+    );
+    clients.push(new_client("insister", ANY_MEMBER, steps));
+}
+
+/// Returns a nested transaction that reads `a`, which alice may read, and compares a key that she usually may not read.
+fn inner_comparison(rng: &mut Rng) -> Op {
+    let compare = Compare {
+        key: rng.one_of(&["c", "d"]).into(),
+        equals: Operand::Value("first".into()),
+    };
+    plain_txn(vec![Op::Txn {
+        compare: vec![compare],
+        success: vec![serializable_get("a")],
+        failure: Vec::new(),
+    }])
+}
+
+/// Grants alice's role read access to the key `c`. The role already has the range from `a` up to, but excluding, `c`.
+fn grant_last_key() -> Op {
+    grant_permission(ALICES_ROLE, GrantKind::Read, "c", "")
+}
+
+fn attempts_to_remove_root() -> Vec<Op> {
+    let delete = Op::UserDelete {
+        user: "root".into(),
+    };
+    vec![revoke_role("root", "root"), delete]
+}
+
+fn auth_stays_enabled(setup: &[Step], clients: &[Client]) -> bool {
+    let is = |wanted: Op| move |step: &Step| step.op == wanted;
+    let mut steps = clients.iter().flat_map(|client| &client.steps);
+    setup.iter().any(is(Op::AuthEnable {})) && !steps.any(is(Op::AuthDisable {}))
+}

@@ -1,0 +1,123 @@
+//! Key-value workloads: boundary values in broad plans, and requests with all their options in focused plans.
+
+use crate::fuzz::calls::mix::WorkloadCallKind::{
+    Compact, Delete, Get, PermissionChange, Put, ShortWatch, Txn,
+};
+use crate::fuzz::calls::mix::{WorkloadGenerator, grant_leases};
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::ops::{plain_get, range_get};
+use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
+use crate::plan::{Client, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Compare, Op, Operand};
+
+/// Fraction of the broad plans that have the boundary-value client.
+const SEED_SHARE: f64 = 0.3;
+
+/// A range end that sorts after all keys of a plan.
+const KEYS_END: &str = "z";
+
+/// Duration of a watch, in milliseconds. It can be short, because the expected events exist when the watch starts.
+const WATCH_MS: u64 = 40;
+
+/// For some seeds, adds a client that sends boundary values, where an off-by-one error changes the response. The client
+/// does one of the following:
+///
+/// - watches from exactly the newest revision;
+/// - reads at and next to the compacted revision;
+/// - compares a missing key with an empty or zero value;
+/// - reads a range whose end is not after its start;
+/// - reads its own user record, which every user may do.
+pub(in crate::fuzz) fn add_broad(setup: &[Step], clients: &mut Vec<Client>, rng: &mut Rng) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let writes = setup
+        .iter()
+        .filter(|step| matches!(step.op, Op::Put { .. }));
+    // An empty store has revision 1.
+    let newest = 1 + i64::try_from(writes.count()).expect("a set-up is short");
+    let (user, pause, ops) = match rng.between(1, 5) {
+        1 => ("root", 0, watches(newest)),
+        2 => ("root", 300, around_a_compaction(newest, rng)),
+        3 => ("root", 300, missing_key_comparisons(rng)),
+        4 => ("dave", 300, inverted_ranges()),
+        _ => ("alice", 600, own_user_reads("alice")),
+    };
+    let mut steps = vec![login_step(user)];
+    steps.extend(ops.into_iter().map(|op| match pause {
+        0 => Step::plain(op),
+        _ => after(0, pause, op),
+    }));
+    clients.push(new_client("surveyor", ANY_MEMBER, steps));
+}
+
+/// Returns watches from consecutive revisions, so that one of them starts at exactly the newest revision.
+fn watches(newest: i64) -> Vec<Op> {
+    let watch = |start_revision| Op::Watch {
+        key: "a".into(),
+        range_end: KEYS_END.into(),
+        start_revision,
+        for_ms: WATCH_MS,
+    };
+    (newest..newest + 12).map(watch).collect()
+}
+
+/// Returns compactions, each followed by reads at and next to the compacted revision. A value that was overwritten just
+/// after that revision must still be readable at it.
+fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
+    let mut ops = Vec::new();
+    let mut revision = newest;
+    for _ in 0..4 {
+        revision += rng.between_i64(1, 4);
+        ops.push(Op::Compact { revision });
+        ops.extend((-1..=1).map(|beside| range_get("a", KEYS_END, revision + beside)));
+    }
+    ops
+}
+
+fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
+    let txn = |empty_operand: Operand| Op::Txn {
+        compare: vec![Compare {
+            key: "nobody".into(),
+            equals: empty_operand,
+        }],
+        success: vec![plain_get("a")],
+        failure: vec![plain_get("b")],
+    };
+    let empty_operand = [
+        Operand::Value("".into()),
+        Operand::Version(0),
+        Operand::ModRevision(0),
+    ];
+    (0..rng.between(3, 6))
+        .map(|_| txn(rng.pick(&empty_operand).expect("not empty").clone()))
+        .collect()
+}
+
+/// Returns reads of empty and inverted ranges. The caller is not permitted to read all keys between the two bounds.
+fn inverted_ranges() -> Vec<Op> {
+    let ranges = [("c", "a"), ("a", "a"), ("d", "b"), ("b", "a")];
+    ranges.map(|(key, end)| range_get(key, end, 0)).into()
+}
+
+fn own_user_reads(user: &str) -> Vec<Op> {
+    vec![Op::UserGet { user: user.into() }; 5]
+}
+
+/// Adds reads, writes and transactions, interleaved with compactions.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    grant_leases(builder, 60);
+    let mut workload = WorkloadGenerator::new(0.2, rng);
+    let mix = [
+        (8, Put),
+        (8, Get),
+        (2, Delete),
+        (8, Txn),
+        (2, Compact),
+        (1, ShortWatch),
+    ];
+    workload.add(builder, "root", 30, &mix, rng);
+    workload.add(builder, "boss", 10, &[(3, Get), (1, PermissionChange)], rng);
+    workload.add_users(builder, 12, &mix, rng);
+}

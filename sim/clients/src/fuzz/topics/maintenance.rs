@@ -1,0 +1,127 @@
+//! Maintenance workloads, sent by root and by callers without permission. Broad plans transfer leadership, defragment,
+//! compact, and list members and alarms. Focused plans make alarm and learner calls in arbitrary order.
+
+use crate::fuzz::calls::requests::{RequestGenerator, lease_call};
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::focused_builder::{ANONYMOUS, FocusedPlanBuilder};
+use crate::fuzz::initial_state::USERS;
+use crate::fuzz::steps::{ANY_MEMBER, LEADER, after_pause, login_step, new_client};
+use crate::plan::{Client, Cluster, MemberSelector, Span, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Fraction of the broad plans that have maintenance calls.
+const SEED_SHARE: f64 = 0.15;
+
+/// Choices for a client's longest pause, in milliseconds.
+const PAUSES_MS: [u64; 2] = [50, 800];
+
+#[derive(Clone, Copy, Debug)]
+enum MaintenanceCallKind {
+    MemberList,
+    Alarms,
+    MoveLeader,
+    Defragment,
+    Compact,
+}
+
+const KIND_WEIGHTS: [(u64, MaintenanceCallKind); 5] = [
+    (2, MaintenanceCallKind::MemberList),
+    (2, MaintenanceCallKind::Alarms),
+    (4, MaintenanceCallKind::MoveLeader),
+    (1, MaintenanceCallKind::Defragment),
+    (2, MaintenanceCallKind::Compact),
+];
+
+/// For some seeds, adds the maintenance clients. They are appended, so that the other clients keep their numbers.
+pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let choices = WeightedChoices::random_subset(&KIND_WEIGHTS, rng);
+    clients.push(client("caretaker", Some("root"), &choices, cluster, rng));
+    for number in 1..=rng.between(1, 3) {
+        let user = rng.chance(0.7).then(|| rng.one_of(&USERS));
+        let name = format!("meddler-{number}");
+        clients.push(client(&name, user, &choices, cluster, rng));
+    }
+}
+
+/// Returns a client that logs in as `user`, or is anonymous if `user` is `None`.
+fn client(
+    name: &str,
+    user: Option<&str>,
+    choices: &WeightedChoices<MaintenanceCallKind>,
+    cluster: &Cluster,
+    rng: &mut Rng,
+) -> Client {
+    let mut steps: Vec<Step> = user.map(login_step).into_iter().collect();
+    let pause = Span {
+        low: 0,
+        high: rng.one_of(&PAUSES_MS),
+    };
+    for _ in 0..rng.between(2, 8) {
+        let kind = choices.choose(rng);
+        let mut step = after_pause(pause, op(kind, cluster, rng));
+        // Only the leader can transfer leadership.
+        step.when.member = matches!(kind, MaintenanceCallKind::MoveLeader).then_some(LEADER);
+        steps.push(step);
+    }
+    Client {
+        retry: user.is_some(),
+        ..new_client(name, ANY_MEMBER, steps)
+    }
+}
+
+fn op(kind: MaintenanceCallKind, cluster: &Cluster, rng: &mut Rng) -> Op {
+    match kind {
+        MaintenanceCallKind::MemberList => Op::MemberList {
+            serializable: false,
+        },
+        MaintenanceCallKind::Alarms => Op::Alarms {},
+        MaintenanceCallKind::MoveLeader => Op::MoveLeader {
+            to: rng.between(1, cluster.members),
+        },
+        MaintenanceCallKind::Defragment => Op::Defragment {},
+        // A short plan reaches about 40 revisions.
+        MaintenanceCallKind::Compact => Op::Compact {
+            revision: rng.between_i64(1, 40),
+        },
+    }
+}
+
+/// Adds the maintenance workload to a single-member plan. The learners never start, so the member alone remains a
+/// quorum.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    builder.plan.cluster.spares = 2;
+    let learner = |new| Op::MemberAdd { new, learner: true };
+    let calls = [
+        learner(2),
+        learner(3),
+        Op::MemberPromote { new: 3 },
+        Op::MemberPromote { new: 2 },
+        Op::MemberList {
+            serializable: false,
+        },
+        Op::MoveLeader { to: 2 },
+        Op::Defragment {},
+        Op::Alarms {},
+        Op::AlarmRaise { of: 1 },
+        Op::AlarmDisarm { of: 1 },
+    ];
+    for user in ["root", "alice", ANONYMOUS] {
+        let mut ops: Vec<Op> = (0..14).filter_map(|_| rng.pick(&calls).cloned()).collect();
+        ops.extend([2, 2, 1].map(|old| Op::MemberRemove { old }));
+        ops.push(Op::AlarmDisarm { of: 1 });
+        let client = builder.add_client(user, MemberSelector::One(1), ops);
+        client.retry = user == "root";
+    }
+    let mut requests = RequestGenerator::new(0.1, rng);
+    let ops = (0..40).map(|_| match rng.between(1, 5) {
+        1 => requests.put(rng),
+        2 => RequestGenerator::delete(rng),
+        3 => lease_call(rng),
+        _ => requests.txn(1, rng),
+    });
+    builder.add_client("boss", MemberSelector::One(1), ops.collect());
+}

@@ -1,0 +1,169 @@
+//! Membership changes. In broad plans, a voter is added, a learner is added and promoted, a member is removed, or a
+//! dead member is replaced, and a user without permission also tries to remove members. Only one member changes at a
+//! time, so that the others keep a quorum. In focused plans, a member joins while another topic runs.
+
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::profile::Profile;
+use crate::fuzz::steps::{ANY_MEMBER, LEADER, after, exactly, login_step, new_client};
+use crate::plan::{Client, Cluster, Fault, FaultKind, FaultTime, MemberSelector, Step};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Returns the fraction of the seeds that have a membership change.
+fn seed_share(profile: Profile) -> f64 {
+    match profile {
+        Profile::Default => 0.2,
+        Profile::Auth | Profile::Jwt => 0.1,
+        Profile::Disk => 0.3,
+        // The clients of this profile use only the v2 API, which cannot change the membership.
+        Profile::V2 => 0.0,
+    }
+}
+
+/// Number of attempts at each change. A change is rejected while members are unreachable or lagging.
+const ATTEMPTS: u64 = 3;
+
+/// Longest pause between two steps, in milliseconds.
+const PAUSE_MS_MAX: u64 = 800;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MembershipChange {
+    Grow,
+    Shrink,
+    Replace,
+}
+
+/// For some seeds, adds a client that changes the membership, and the faults that go with the change. The client is
+/// appended, so that the other clients keep their numbers.
+pub(in crate::fuzz) fn add_broad(
+    profile: Profile,
+    cluster: &mut Cluster,
+    (clients, faults): (&mut Vec<Client>, &mut Vec<Fault>),
+    rng: &mut Rng,
+) {
+    if !rng.chance(seed_share(profile)) {
+        return;
+    }
+    let kinds = match cluster.members {
+        1 => &[MembershipChange::Grow][..],
+        _ => &[
+            MembershipChange::Grow,
+            MembershipChange::Shrink,
+            MembershipChange::Replace,
+            MembershipChange::Replace,
+        ],
+    };
+    let kind = rng.one_of(kinds);
+    // Remove disk corruption, because together with a removed member it could destroy the quorum permanently.
+    faults.retain(|fault| !matches!(fault.kind, FaultKind::DiskRot { .. }));
+    let mut steps = vec![login_step("root")];
+    let old = rng.between(1, cluster.members);
+    if kind == MembershipChange::Replace {
+        faults.push(permanent_failure(old, rng));
+    }
+    if kind != MembershipChange::Grow {
+        steps.extend(repeated_attempts(&Op::MemberRemove { old }, rng));
+    }
+    if kind != MembershipChange::Shrink {
+        cluster.spares = 1;
+        let new = cluster.members + 1;
+        let learner = rng.chance(0.5);
+        let mut added = repeated_attempts(&Op::MemberAdd { new, learner }, rng);
+        let label = Some("newcomer".to_owned());
+        added[0].when.label.clone_from(&label);
+        steps.extend(added);
+        faults.push(Fault {
+            kind: FaultKind::Join { member: new },
+            when: FaultTime {
+                at_ms: exactly(rng.between(0, PAUSE_MS_MAX)),
+                wait_for: label,
+                ..FaultTime::default()
+            },
+        });
+        if learner {
+            steps.extend(repeated_attempts(&Op::MemberPromote { new }, rng));
+        }
+    }
+    clients.push(client("steward", steps));
+    // Skip this client if a member is dead. Its removals would succeed while auth is disabled, and destroy the quorum.
+    if kind != MembershipChange::Replace && rng.chance(0.5) {
+        clients.push(unauthorised_client(cluster, rng));
+    }
+}
+
+/// Returns a fault that stops `member` permanently: a power loss, sometimes with disk corruption.
+fn permanent_failure(member: u64, rng: &mut Rng) -> Fault {
+    let member = MemberSelector::One(member);
+    let kind = if rng.chance(0.3) {
+        FaultKind::DiskRot {
+            member,
+            bytes: 20,
+            running: false,
+        }
+    } else {
+        FaultKind::Kill { member }
+    };
+    Fault {
+        kind,
+        when: FaultTime {
+            at_ms: exactly(rng.between(0, 2_000)),
+            ..FaultTime::default()
+        },
+    }
+}
+
+/// Returns a client that tries to remove members as alice, who is not an admin.
+fn unauthorised_client(cluster: &Cluster, rng: &mut Rng) -> Client {
+    let mut steps = vec![login_step("alice")];
+    for _ in 0..rng.between(1, 4) {
+        let old = rng.between(1, cluster.members);
+        steps.push(after_random_pause(Op::MemberRemove { old }, rng));
+    }
+    client("intruder", steps)
+}
+
+/// Returns several attempts at `op`. Attempts after the first success are rejected, which is harmless.
+fn repeated_attempts(op: &Op, rng: &mut Rng) -> Vec<Step> {
+    (0..ATTEMPTS)
+        .map(|_| after_random_pause(op.clone(), rng))
+        .collect()
+}
+
+fn after_random_pause(op: Op, rng: &mut Rng) -> Step {
+    after(0, rng.between(50, PAUSE_MS_MAX), op)
+}
+
+fn client(name: &str, steps: Vec<Step>) -> Client {
+    Client {
+        retry: true,
+        ..new_client(name, ANY_MEMBER, steps)
+    }
+}
+
+/// Adds member 4, and in some plans restarts it while it catches up.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let (new, learner) = (4, rng.chance(0.5));
+    let label = || Some("added".to_owned());
+    builder.plan.cluster.spares = 1;
+    let operator = builder.add_client("root", LEADER, Vec::new());
+    let mut add = after(0, 300, Op::MemberAdd { new, learner });
+    add.when.label = label();
+    operator.steps.push(add);
+    if learner && rng.chance(0.5) {
+        operator
+            .steps
+            .push(after(300, 800, Op::MemberPromote { new }));
+    }
+    let at_ms = rng.between(0, 200);
+    let joins = builder.add_fault(FaultKind::Join { member: new }, at_ms, 0);
+    (joins.wait_for, joins.for_ms) = (label(), None);
+    if rng.chance(0.4) {
+        let kill = FaultKind::Kill {
+            member: MemberSelector::One(new),
+        };
+        builder
+            .add_fault(kill, at_ms + rng.between(20, 400), 20)
+            .wait_for = label();
+    }
+    builder.starting_member = Some(new);
+}

@@ -1,0 +1,76 @@
+//! Generates clients that poll one member with calls that it serves from local state, whether it is up, starting or
+//! joining.
+
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::initial_state::KEYS;
+use crate::fuzz::ops::{serializable_get, watch_with_progress};
+use crate::fuzz::steps::{LEADER, after, login_step, new_client};
+use crate::plan::{Client, Cluster, MemberSelector};
+use crate::rng::Rng;
+use gatehouse_judge::record::{HealthProbe, Op};
+
+/// Fraction of the broad plans that have a poller.
+const SEED_SHARE: f64 = 0.25;
+
+/// Time over which a broad plan's poller spreads its calls, in milliseconds. It equals the period in which faults can
+/// start.
+const BROAD_PLAN_MS: u64 = 7_000;
+
+/// Number of calls that a poller makes after its login.
+const CALLS: u64 = 24;
+
+const PROBES: [HealthProbe; 4] = [
+    HealthProbe::Grpc,
+    HealthProbe::Health,
+    HealthProbe::Readyz,
+    HealthProbe::Livez,
+];
+
+/// For some seeds, adds a client that polls a random machine, which may be a spare.
+pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+    if rng.chance(SEED_SHARE) {
+        let member = rng.between(1, cluster.machines());
+        clients.push(poller(member, BROAD_PLAN_MS, rng));
+    }
+}
+
+/// Adds a client that polls the member that restarts or joins, if the nemesis has named one.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    if let Some(member) = builder.starting_member {
+        builder
+            .plan
+            .clients
+            .push(poller(member, builder.duration_ms, rng));
+    }
+}
+
+/// Returns a client that makes `CALLS` calls to `member` within about `lasts_ms`, some with a token and some without.
+/// The client logs in at the leader, because `member` may not be running yet.
+fn poller(member: u64, lasts_ms: u64, rng: &mut Rng) -> Client {
+    let mut login = login_step(rng.one_of(&["root", "root", "alice"]));
+    login.when.member = Some(LEADER);
+    let mut steps = vec![login];
+    for _ in 0..CALLS {
+        let mut step = after(0, 2 * lasts_ms / CALLS, local_call(rng));
+        step.when.timeout_ms = Some(rng.one_of(&[100, 400]));
+        step.when.anonymous = rng.chance(0.3);
+        step.when.json = step.has_json_form() && rng.chance(0.25);
+        steps.push(step);
+    }
+    new_client("poller", MemberSelector::One(member), steps)
+}
+
+fn local_call(rng: &mut Rng) -> Op {
+    match rng.between(1, 20) {
+        1..=7 => serializable_get(rng.one_of(&KEYS)),
+        8..=10 => Op::Status {},
+        11..=13 => Op::MemberList {
+            serializable: rng.chance(0.8),
+        },
+        14..=17 => Op::Health {
+            probe: rng.one_of(&PROBES),
+        },
+        18 => Op::Snapshot {},
+        _ => watch_with_progress(40),
+    }
+}

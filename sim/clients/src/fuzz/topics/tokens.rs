@@ -1,0 +1,108 @@
+//! Workloads for the expiry and eviction of simple tokens.
+
+use crate::fuzz::calls::admin::AdminCallGenerator;
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::ops::{login_as, plain_put, serializable_get};
+use crate::fuzz::steps::{ANY_MEMBER, after, after_pause, new_client};
+use crate::plan::{Client, SimpleTokenConfig, Span};
+use crate::rng::Rng;
+
+/// Fraction of the broad plans that test token expiry.
+const SEED_SHARE: f64 = 0.1;
+
+/// Token TTL in those broad plans, in milliseconds.
+const BROAD_TTL_MS: u64 = 2_000;
+
+/// Idle time after which a use of the token races with its expiry. One tick is a tenth of the TTL.
+const IDLE_UNTIL_EXPIRY_MS: Span = Span {
+    low: BROAD_TTL_MS * 11 / 10,
+    high: BROAD_TTL_MS * 12 / 10 + 50,
+};
+
+/// Idle time after which the token must have expired. Expiry is due 1.5 TTLs after the last use, unless the leader has
+/// changed since.
+const IDLE_PAST_EXPIRY_MS: Span = Span {
+    low: BROAD_TTL_MS * 2,
+    high: BROAD_TTL_MS * 3,
+};
+
+/// Fraction of those broad plans in which the clients come back after the expiry.
+const PAST_EXPIRY_SHARE: f64 = 0.3;
+
+/// For some seeds, shortens the token TTL and adds clients that use their tokens just as the tokens are about to
+/// expire, so that the report of the use races with the expiry. In some plans, the clients come back only after the
+/// tokens must have expired.
+pub(in crate::fuzz) fn add_broad(
+    clients: &mut Vec<Client>,
+    tokens: &mut SimpleTokenConfig,
+    rng: &mut Rng,
+) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    tokens.ttl_ms = BROAD_TTL_MS;
+    let copies = rng.between(4, 12);
+    // Test for expiry with a put, because a serializable read may be served from a stale view and so proves nothing.
+    let (op, idle_ms) = if rng.chance(PAST_EXPIRY_SHARE) {
+        (plain_put("a", "late"), IDLE_PAST_EXPIRY_MS)
+    } else {
+        (serializable_get("a"), IDLE_UNTIL_EXPIRY_MS)
+    };
+    let mut again = after(200, 600, op.clone());
+    again.when.repeat = Some(2);
+    let steps = vec![
+        after(0, 300, login_as("alice")),
+        after_pause(idle_ms, op),
+        again,
+    ];
+    clients.push(Client {
+        copies: Some(copies),
+        ..new_client("latecomer", ANY_MEMBER, steps)
+    });
+}
+
+/// Token TTL in focused plans, in milliseconds.
+const FOCUSED_TTL_MS: u64 = 1_000;
+
+/// Adds users with several short-lived tokens each. Some tokens stay in use, some expire unused, and some are
+/// evicted by newer ones.
+pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let tokens = &mut builder.plan.tokens;
+    tokens.ttl_ms = FOCUSED_TTL_MS;
+    if rng.chance(0.5) {
+        tokens.per_user_max = rng.between(3, 4);
+        tokens.total_max = rng.one_of(&[6, 8, tokens.total_max]);
+    }
+    for user in ["alice", "alice", "boss"] {
+        let pause = 2 * builder.duration_ms.max(2 * FOCUSED_TTL_MS) / 14;
+        let client = builder.add_client(user, builder.random_member(rng), Vec::new());
+        client.retry = false;
+        let mut sessions = 0;
+        for _ in 0..14 {
+            let (op, session) = if sessions == 0 || rng.chance(0.2) {
+                sessions += 1;
+                (login_as(user), sessions)
+            } else if rng.chance(0.5) {
+                (serializable_get("a"), rng.between(1, sessions))
+            } else {
+                (plain_put("a", user), rng.between(1, sessions))
+            };
+            let mut step = after(0, pause, op);
+            step.when.session = Some(format!("token-{session}"));
+            client.steps.push(step);
+        }
+        if rng.chance(0.25) {
+            // This put uses the client's first token, which must have expired by then.
+            client.steps.push(after(
+                4 * FOCUSED_TTL_MS,
+                5 * FOCUSED_TTL_MS,
+                plain_put("a", "late"),
+            ));
+        }
+    }
+    let calls = AdminCallGenerator::new(rng);
+    let ops = (0..rng.between(0, 4))
+        .flat_map(|_| calls.generate(rng))
+        .collect();
+    builder.add_client("root", builder.up_to_date_members(), ops);
+}
