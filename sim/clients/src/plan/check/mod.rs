@@ -369,13 +369,14 @@ impl Plan {
     /// Checks the member that `op` names. Only a spare can be added or promoted, while any machine can be removed, made
     /// leader or named in an alarm.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
-        let field = format!("{field}, member");
+        let path = |name: &str| format!("{field}, {name}");
         match op {
-            Op::MemberAdd { new, .. } | Op::MemberPromote { new } => self.check_spare(&field, *new),
-            Op::MemberRemove { old: member }
-            | Op::MoveLeader { to: member }
-            | Op::AlarmRaise { of: member }
-            | Op::AlarmDisarm { of: member } => self.check_member(&field, *member),
+            Op::MemberAdd { new, .. } | Op::MemberPromote { new } => {
+                self.check_spare(&path("new"), *new)
+            }
+            Op::MemberRemove { old } => self.check_member(&path("old"), *old),
+            Op::MoveLeader { to } => self.check_member(&path("to"), *to),
+            Op::AlarmRaise { of } | Op::AlarmDisarm { of } => self.check_member(&path("of"), *of),
             _ => Ok(()),
         }
     }

@@ -43,6 +43,32 @@ fn assert_errors(rows: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn invalid_target_member_is_reported_under_the_field_that_names_it() {
+    assert_errors(&[
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"member-add\", new = 4",
+            "client \"alice\", step 2, new: machine 4 is not a spare; cluster.spares sets the number of spares",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"member-remove\", old = 4",
+            "client \"alice\", step 2, old: there is no member 4; members are numbered 1 to 3",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"move-leader\", to = 4",
+            "client \"alice\", step 2, to: there is no member 4; members are numbered 1 to 3",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"alarm-raise\", of = 4",
+            "client \"alice\", step 2, of: there is no member 4; members are numbered 1 to 3",
+        ),
+    ]);
+}
+
+#[test]
 fn out_of_range_values_are_rejected_with_the_field_name() {
     assert_errors(&[
         (
@@ -64,16 +90,6 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
             "members = 3",
             "members = 3\nspares = 5",
             "cluster.spares: members and spares together must not exceed 7",
-        ),
-        (
-            "do = \"put\", key = \"k\", value = \"v\"",
-            "do = \"member-add\", new = 4",
-            "client \"alice\", step 2, member: machine 4 is not a spare; cluster.spares sets the number of spares",
-        ),
-        (
-            "do = \"put\", key = \"k\", value = \"v\"",
-            "do = \"member-remove\", old = 4",
-            "client \"alice\", step 2, member: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "members = 3",
