@@ -12,7 +12,7 @@ pub(crate) enum LiveError {
     #[error("{0}")]
     Usage(String),
     /// A cluster operation before or after a plan failed.
-    #[error("the cluster: {0}")]
+    #[error("cluster error: {0}")]
     Cluster(String),
     /// A scenario cannot be read.
     #[error(transparent)]

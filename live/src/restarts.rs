@@ -55,7 +55,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
                 if pending.is_local
                     && (was_killed || pending.kills.killed != pending.kills.caught_up)
                 {
-                    *outcome = unknown("the member came back");
+                    *outcome = unknown("the member restarted and may have served stale data");
                 } else if !pending.is_local && !was_killed && matches!(outcome, Outcome::Ok(_)) {
                     current.caught_up = current.killed;
                 }
@@ -69,7 +69,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
 pub(crate) fn discard_all_outcomes(events: &mut [Event]) {
     for event in events {
         if let What::Return { outcome, .. } = &mut event.what {
-            *outcome = unknown("the cluster was down before its revisions were read");
+            *outcome = unknown("the cluster went down before its revisions could be read");
         }
     }
 }

@@ -97,7 +97,10 @@ impl RevisionMap {
                 }
                 What::Return { call, outcome } => {
                     if ambiguous.contains(call) {
-                        let (code, message) = ("Unknown".into(), "others write as well".into());
+                        let (code, message) = (
+                            "Unknown".into(),
+                            "other clients wrote to the cluster during the plan".into(),
+                        );
                         *outcome = Outcome::Unknown { code, message };
                     } else if let Outcome::Ok(reply) = outcome {
                         self.convert_reply(reply);

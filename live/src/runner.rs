@@ -170,7 +170,10 @@ impl PlanRunner {
     }
 
     fn member_down(&self, member: u64) -> RunFailure {
-        let sentence = format!("n{member} ({}) does not serve", self.members.url(member));
+        let sentence = format!(
+            "n{member} ({}) is not serving requests",
+            self.members.url(member)
+        );
         RunFailure {
             is_down: true,
             ..run_failure(VerdictKind::Stuck, "P17", sentence)
@@ -234,7 +237,7 @@ impl PlanRunner {
             return Ok(Some(self.member_down(member)));
         }
         let Ok(result) = in_time else {
-            let sentence = format!("the plan was not over after {} s", limit.as_secs());
+            let sentence = format!("the plan did not finish within {} s", limit.as_secs());
             return Ok(Some(run_failure(VerdictKind::Stuck, "P17", sentence)));
         };
         result.map(|()| None)

@@ -22,9 +22,7 @@ impl CallContext<'_> {
             HealthProbe::Readyz => self.succeeds("readyz").await?,
             HealthProbe::Livez => self.succeeds("livez").await?,
             _ => {
-                return Err(Status::unimplemented(
-                    "this client does not know the health probe",
-                ));
+                return Err(Status::unimplemented("unsupported health probe"));
             }
         };
         let names = is_healthy.then(|| HealthProbe::HEALTHY.into());

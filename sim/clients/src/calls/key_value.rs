@@ -24,7 +24,9 @@ impl CallContext<'_> {
             }
             match whole.header {
                 Some(_) => Ok(Response::new(whole)),
-                None => Err(Status::unknown("the answer has no last part")),
+                None => Err(Status::unknown(
+                    "the range stream ended before its last part",
+                )),
             }
         };
         self.await_response(whole).await

@@ -66,7 +66,7 @@ impl CallContext<'_> {
             let response = responses.into_inner().message().await?;
             // The lease may have been renewed even without a response, so the outcome is unknown.
             let response =
-                response.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
+                response.ok_or_else(|| Status::unknown("the stream ended without a response"))?;
             Ok(Response::new(response))
         };
         let response = self.await_response(response).await?;

@@ -136,10 +136,11 @@ async fn next_renewal(
     .await;
     let response =
         response.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
-    let response = response.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
+    let response =
+        response.ok_or_else(|| Status::unknown("the stream ended without a response"))?;
     if response.id != lease {
         return Err(Status::data_loss(format!(
-            "the renewal of lease {lease} was answered for lease {}",
+            "expected a keep-alive response for lease {lease}, got one for lease {}",
             response.id
         )));
     }

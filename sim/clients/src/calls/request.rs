@@ -81,7 +81,7 @@ impl CallContext<'_> {
             .await_response(auth.authenticate(self.request(message)))
             .await?;
         let text = AsciiMetadataValue::try_from(response.token)
-            .map_err(|_| Status::internal("the token is no header value"))?;
+            .map_err(|_| Status::internal("the auth token is not a valid header value"))?;
         Ok((reply::header(response.header.as_ref()), Some(text)))
     }
 
@@ -268,7 +268,7 @@ impl CallContext<'_> {
 /// is correct because nothing was sent.
 pub(super) fn unsupported_op(op: &Op) -> Status {
     Status::unimplemented(format!(
-        "no client can send \"{}\" like this",
+        "cannot send \"{}\" through this API or transport",
         words::describe_op(op)
     ))
 }

@@ -125,7 +125,7 @@ fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Resul
     };
     // A watch that ends without a change returns no value, so its outcome is unknown.
     let Some(value) = body["node"]["value"].as_str() else {
-        return Err(Status::unavailable("nothing was told"));
+        return Err(Status::unavailable("the response contains no value"));
     };
     let pair = Pair {
         key: key.clone(),

@@ -138,7 +138,7 @@ async fn next_create_response(
             return Ok(response);
         }
     }
-    Err(Status::unknown("the stream ended unanswered"))
+    Err(Status::unknown("the stream ended without a response"))
 }
 
 /// Records the watch's events and progress notifications in `reply` until the watch ends.
