@@ -88,15 +88,17 @@ mod reply_comparison;
 // Checks for the v2 API.
 mod v2;
 
-// Checks that compare a history with the model, coverage points and generated histories.
+// Generated histories.
+#[doc(hidden)]
+pub mod synthetic;
+
+// Checks that compare a history with the model, and coverage points.
 mod checker;
 mod judgement;
 #[doc(hidden)]
 pub mod marks;
 #[doc(hidden)]
 pub mod search;
-#[doc(hidden)]
-pub mod synthetic;
 
 // Frozen types and functions of earlier releases.
 mod deprecated;
