@@ -2,6 +2,8 @@
 //!
 //! The types in [`history`] are frozen, because callers construct them and match them exhaustively. The checker works on their
 //! successors in [`record`]; the functions here convert between the two through the JSON form that both share.
+//!
+//! The file is long because all deprecated items of a crate stay in one place.
 
 #![expect(deprecated, reason = "this file implements the deprecated items")]
 

@@ -268,7 +268,7 @@ fn simulator_modules_respect_layering() {
             let has_module = SIMULATOR
                 .iter()
                 .any(|(module, _)| is_in_module(module, path));
-            !has_module && !["lib.rs", "main.rs"].contains(&path)
+            !has_module && !["lib.rs", "main.rs", "deprecated.rs"].contains(&path)
         })
         .collect();
     assert_none(

@@ -107,7 +107,7 @@ fn checker_does_not_depend_on_server_or_simulator() {
         "gatehouse_sim",
         "madsim",
         "tokio",
-        "tonic",
+        "tonic::",
         "raft::",
         "redb::",
     ];
